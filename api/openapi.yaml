@@ -1678,7 +1678,7 @@ components:
     Job:
       type: object
       required: [kind, election, state, leader, schedule, due_at, last_success, last_attempt, last_failure,
-        history, runner, next_at, requested_at, paused_until]
+        history, runner, next_at, requested_at, paused_until, retry_at, attempts_exhausted]
       properties:
         kind: {type: string, description: Namespace of the job's election.}
         election: {type: string, description: Name of the job's election.}
@@ -1702,6 +1702,10 @@ components:
             requested; empty once it has started.}
         paused_until: {type: string, description: Timestamp of the end of the pause; empty unless the
             job is paused.}
+        retry_at: {type: string, description: Timestamp of the earliest retry of a failed attempt; empty
+            if none is known.}
+        attempts_exhausted: {type: boolean, description: 'Whether the last attempt has failed, and no
+            retry precedes the next run. False if not recorded.'}
     JobAttempt:
       type: object
       required: [at, result, host, duration, attempts, status, error]

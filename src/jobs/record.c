@@ -142,6 +142,8 @@ bool job_record_parse(struct str text, struct job_record *out)
         out->next = get_time(job, "next_at");
         out->requested = get_time(job, "requested_at");
         out->paused_until = get_time(job, "paused_until");
+        out->retry.at = get_time(job, "retry_at");
+        out->retry.max_attempts = (uint32_t)get_number(job, "max_attempts", INT32_MAX);
     }
     json_decref(root);
     return is_job;
@@ -209,6 +211,10 @@ static void format(struct buf *out, const struct job_record *record, size_t text
     add_time(out, "next_at", record->next);
     add_time(out, "requested_at", record->requested);
     add_time(out, "paused_until", record->paused_until);
+    add_time(out, "retry_at", record->retry.at);
+    if (record->retry.max_attempts > 0) {
+        buf_format(out, "\"max_attempts\":%u,", record->retry.max_attempts);
+    }
     add_optional_text(out, "history", record->history);
     add_attempt(out, "attempt", &record->attempt, text_limit);
     add_attempt(out, "last_failure", &record->last_failure, text_limit);
@@ -233,6 +239,7 @@ static void shorten(struct job_record *record, unsigned step, size_t *text_limit
     case 3:
         record->history[0] = '\0';
         record->next.us = 0;
+        record->retry = (struct job_retry){.max_attempts = 0};
         record->attempt.error[0] = '\0';
         break;
     case 4:

@@ -4,7 +4,7 @@
  *
  *  {"invoked_at":…,"finished_at":…,"host":…,"candidate":…,
  *   "job":{"schedule":…,"due_at":…,"forgotten":true,"runner":…,"next_at":…,"requested_at":…,"paused_until":…,
- *          "history":…,"attempt":ATTEMPT,"last_failure":ATTEMPT}}
+ *          "retry_at":…,"max_attempts":…,"history":…,"attempt":ATTEMPT,"last_failure":ATTEMPT}}
  *
  *  ATTEMPT: {"result":…,"status":…,"number":…,"host":…,"period":…,"invoked_at":…,"started_at":…,
  *            "duration_ms":…,"error":…}
@@ -73,6 +73,15 @@ struct job_attempt {
     char error[JOB_ERROR_BYTES];
 };
 
+/*
+ * What follows unless the attempt succeeds. It is only displayed, because each runner applies its own limit and
+ * backoff. Releases before 0.5.0 record neither member.
+ */
+struct job_retry {
+    struct wall at;        /* the earliest retry */
+    uint32_t max_attempts; /* the limit, if the attempt has reached it */
+};
+
 struct job_record {
     struct job_success success;
     struct job_attempt attempt;
@@ -81,9 +90,10 @@ struct job_record {
     struct wall due; /* the job is overdue after this time; 0 if an older electctl wrote the record */
     bool forgotten;  /* set by `electctl jobs forget`; lists and metrics omit the job */
     enum job_runner runner;
-    struct wall next;                /* the next scheduled time, as of the runner's last write */
-    struct wall requested;           /* an additional scheduled time, set by `electctl jobs run` */
-    struct wall paused_until;        /* no attempt starts before this time; kept until the next success */
+    struct wall next;         /* the next scheduled time, as of the runner's last write */
+    struct wall requested;    /* an additional scheduled time, set by `electctl jobs run` */
+    struct wall paused_until; /* no attempt starts before this time; kept until the next success */
+    struct job_retry retry;
     struct job_attempt last_failure; /* an attempt before `attempt` */
     char history[JOB_HISTORY_BYTES]; /* the periods before that of `attempt`; see job_history() */
 };

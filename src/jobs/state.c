@@ -93,15 +93,43 @@ bool job_has_request(const struct job_record *record)
            (at_us > attempt->period.us || (at_us == attempt->period.us && attempt->number == 0));
 }
 
-void job_history(const struct job_record *record, enum job_result result, char out[JOB_HISTORY_BYTES])
+bool job_is_retry(const struct job_record *record)
 {
     const struct job_attempt *failure = &record->last_failure;
     /* `electctl jobs run` restarts the numbering, so attempt 1 can be a retry too. */
-    bool is_retry = record->attempt.number > 1 ||
-                    (failure->result != JOB_RESULT_NONE && failure->period.us == record->attempt.period.us);
+    return record->attempt.number > 1 ||
+           (failure->result != JOB_RESULT_NONE && failure->period.us == record->attempt.period.us);
+}
+
+static bool is_in_next_period(const struct job_record *record, struct wall at)
+{
+    return record->next.us != 0 && at.us >= record->next.us;
+}
+
+bool job_is_exhausted(const struct job_record *record, bool has_leader, struct wall now)
+{
+    const struct job_retry *retry = &record->retry;
+    bool is_too_late = is_in_next_period(record, retry->at) || is_in_next_period(record, now);
+    return job_result_is_failure(job_attempt_result(record, has_leader, now)) &&
+           (retry->max_attempts > 0 || (retry->at.us != 0 && is_too_late));
+}
+
+struct wall job_retry_at(const struct job_record *record, bool has_leader, struct wall now)
+{
+    struct wall at = record->retry.at.us > record->paused_until.us ? record->retry.at : record->paused_until;
+    /* Only a host that is waiting retries a command, and it holds the lease during the backoff. */
+    bool has_runner = record->runner == JOB_RUNNER_SERVICE || has_leader;
+    bool is_planned = record->retry.at.us != 0 && has_runner && !is_in_next_period(record, at) &&
+                      !is_in_next_period(record, now) &&
+                      job_result_is_failure(job_attempt_result(record, has_leader, now));
+    return (struct wall){is_planned ? at.us : 0};
+}
+
+void job_history(const struct job_record *record, enum job_result result, char out[JOB_HISTORY_BYTES])
+{
     const char *letter = job_result_is_failure(result)    ? "f"
                          : result != JOB_RESULT_SUCCEEDED ? ""
-                         : is_retry                       ? "r"
+                         : job_is_retry(record)           ? "r"
                                                           : "s";
     char all[JOB_HISTORY_BYTES + 1];
     int n = snprintf(all, sizeof all, "%s%s", record->history, letter);

@@ -31,6 +31,18 @@ bool job_is_silenced(const struct job_record *record, struct wall now);
 /* Returns the time after which the job is overdue, allowing for a pause. Returns 0 if it is unknown. */
 struct wall job_due(const struct job_record *record);
 
+/* Whether the last attempt repeats an earlier one for the same period. */
+bool job_is_retry(const struct job_record *record);
+
+/*
+ * Whether the last attempt has failed and will not be retried, because of the limit or because the next period
+ * begins first. False if the runner has not recorded that.
+ */
+bool job_is_exhausted(const struct job_record *record, bool has_leader, struct wall now);
+
+/* Returns the time of the automatic retry of a failed attempt, allowing for a pause. Returns 0 if none is known. */
+struct wall job_retry_at(const struct job_record *record, bool has_leader, struct wall now);
+
 /* Whether `electctl jobs run` has requested a run or a retry that has not started. */
 bool job_has_request(const struct job_record *record);
 

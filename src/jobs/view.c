@@ -71,5 +71,8 @@ json_t *job_view(struct str kind, struct str election, struct str leader, const 
     set_time(out, "next_at", is_postponed ? record->paused_until : record->next);
     set_time(out, "requested_at", job_has_request(record) ? record->requested : unset);
     set_time(out, "paused_until", job_is_paused(record, now) ? record->paused_until : unset);
+    set_time(out, "retry_at", job_retry_at(record, leader.n > 0, now));
+    (void)json_object_set_new(out, "attempts_exhausted",
+                              json_boolean(job_is_exhausted(record, leader.n > 0, now)));
     return out;
 }

@@ -141,8 +141,9 @@ func (p *plan) finish(run, stored record, o outcome, candidate string, now milli
 	r.attempt = own
 	if !succeeded { // dueAt stays, so that a failing job becomes overdue
 		r.lastFailure = attempt{}
-		return r, true
+		return p.withRetry(r), true
 	}
+	r.retryAt, r.maxAttempts = 0, 0
 	r.success = success{own.period, now, p.host, candidate}
 	r.dueAt, r.nextAt = p.dueAt(own.period)+o.duration, p.next(own.period)
 	if r.requestedAt <= own.period {
@@ -188,6 +189,7 @@ func (p *plan) registered(r record, scheduled millis) record {
 		return r
 	}
 	r.runner, r.nextAt = serviceRunner, p.next(scheduled)
+	r.retryAt, r.maxAttempts = 0, 0
 	return r
 }
 
@@ -206,15 +208,30 @@ func (p *plan) startAt(r record, scheduled millis) (millis, bool) {
 		return scheduled, true
 	}
 	// A running attempt is retried too, because only the lease shows whether it is alive.
-	backoff := second
-	for i := min(last.number-1, maxBackoffExponent); i > 0; i-- {
-		backoff *= 5
-	}
-	retryAt := last.startedAt + last.duration + backoff
+	retryAt := last.backoffEnd()
 	if last.host == p.host { // other hosts go first
 		retryAt += 2 * pauseAfter(retryAt-scheduled)
 	}
 	return retryAt, last.number < p.attempts
+}
+
+func (a attempt) backoffEnd() millis {
+	backoff := second
+	for i := min(a.number-1, maxBackoffExponent); i > 0; i-- {
+		backoff *= 5
+	}
+	return a.startedAt + a.duration + backoff
+}
+
+// withRetry records what follows a failure. The start does so too, because the process can die.
+func (p *plan) withRetry(r record) record {
+	r.retryAt, r.maxAttempts = 0, 0
+	if r.attempt.number >= p.attempts {
+		r.maxAttempts = p.attempts
+	} else if r.attempt.number > 0 {
+		r.retryAt = r.attempt.backoffEnd()
+	}
+	return r
 }
 
 func (p *plan) start(r record, scheduled, now millis) record {
@@ -226,7 +243,8 @@ func (p *plan) start(r record, scheduled, now millis) record {
 		r.requestedAt = 0
 	}
 	r.nextAt = p.next(scheduled)
-	return r.withAttempt(attempt{result: "running", host: p.host, number: number, period: scheduled, invokedAt: scheduled, startedAt: now})
+	running := attempt{result: "running", host: p.host, number: number, period: scheduled, invokedAt: scheduled, startedAt: now}
+	return p.withRetry(r.withAttempt(running))
 }
 
 // dueAt returns the deadline of the scheduled time that follows this one.

@@ -43,6 +43,8 @@ type record struct {
 	nextAt      millis // the next scheduled time, for readers that cannot evaluate the schedule
 	requestedAt millis // one more scheduled time, from `electctl jobs run`
 	pausedUntil millis
+	retryAt     millis  // for readers: the earliest retry, unless the attempt succeeds
+	maxAttempts int64   // for readers: the limit, if the attempt has reached it
 	lastFailure attempt // before the attempt, and only while that has not failed
 	history     string  // a letter for each time that ran before that of the attempt
 }
@@ -80,6 +82,7 @@ func parseRecord(text string) (r record, err error) {
 	r.attempt, r.lastFailure = job.attempt("attempt"), job.attempt("last_failure")
 	r.runner, r.history = job.text("runner"), job.text("history")
 	r.nextAt, r.requestedAt, r.pausedUntil = job.time("next_at"), job.time("requested_at"), job.time("paused_until")
+	r.retryAt, r.maxAttempts = job.time("retry_at"), job.number("max_attempts")
 	return r, err
 }
 
@@ -92,7 +95,7 @@ func (r record) format() string {
 		},
 		func() { r.success.candidate = "" },
 		func() { r.lastFailure = attempt{} },
-		func() { r.history, r.nextAt, r.attempt.errorText = "", 0, "" },
+		func() { r.history, r.nextAt, r.retryAt, r.maxAttempts, r.attempt.errorText = "", 0, 0, 0, "" },
 		func() { r.success.host = "" },
 	} {
 		if text := compactJSON(r.members()); len(text) <= maxTextBytes {
@@ -106,7 +109,12 @@ func (r record) format() string {
 func (r record) members() fields {
 	job := fields{"schedule": r.schedule, "runner": r.runner, "history": r.history}
 	maps.DeleteFunc(job, func(_ string, text any) bool { return text == "" })
-	for name, t := range map[string]millis{"due_at": r.dueAt, "next_at": r.nextAt, "requested_at": r.requestedAt, "paused_until": r.pausedUntil} {
+	if r.maxAttempts != 0 {
+		job["max_attempts"] = r.maxAttempts
+	}
+	for name, t := range map[string]millis{
+		"due_at": r.dueAt, "next_at": r.nextAt, "requested_at": r.requestedAt, "paused_until": r.pausedUntil, "retry_at": r.retryAt,
+	} {
 		if t != 0 {
 			job[name] = t.format()
 		}

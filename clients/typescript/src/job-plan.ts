@@ -2,7 +2,14 @@
 //
 // Times are Unix times in milliseconds. Only the latest past time of the schedule can run, and
 // after it a time that an operator has requested.
-import { type Attempt, cut, EMPTY_RECORD, errorLine, type JobRecord } from './job-record.js'
+import {
+  type Attempt,
+  cut,
+  EMPTY_RECORD,
+  errorLine,
+  type JobRecord,
+  NO_RETRY,
+} from './job-record.js'
 import type { Schedule } from './schedule.js'
 import { clamp } from './timing.js'
 
@@ -132,9 +139,10 @@ export class Plan {
       return undefined
     }
     // After a failure, dueAt stays, so that the job becomes overdue.
-    if (!succeeded) return { ...record, attempt, lastFailure: undefined }
+    if (!succeeded) return this.#withRetry({ ...record, attempt, lastFailure: undefined })
     return {
       ...record,
+      ...NO_RETRY,
       attempt,
       success: { invokedAt: period, finishedAt: now, host, candidate },
       dueAt: this.#dueAt(period, attempt),
@@ -173,7 +181,7 @@ export class Plan {
     const isCurrent = record.schedule === schedule && record.dueAt !== 0
     if (isCurrent && record.runner === RUNNER) return record
     const dueAt = isCurrent ? record.dueAt : this.#dueAt(scheduled, record.attempt)
-    return { ...record, schedule, dueAt, runner: RUNNER, nextAt: this.next(scheduled) }
+    return { ...record, ...NO_RETRY, schedule, dueAt, runner: RUNNER, nextAt: this.next(scheduled) }
   }
 
   /** Returns when this process may start an attempt, or Infinity if no run is owed. */
@@ -187,8 +195,7 @@ export class Plan {
     if (attempt.number === 0) return scheduled // an operator has requested a retry
     if (attempt.number >= this.attempts) return Infinity
     // A running attempt is retried too, because only the lease shows whether it is alive.
-    const backoff = SECOND * 5 ** clamp(attempt.number - 1, 0, MAX_BACKOFF_EXPONENT)
-    const retryAt = attempt.startedAt + attempt.durationMs + backoff
+    const retryAt = backoffEnd(attempt)
     // Other hosts go first.
     return attempt.host === this.#host ? retryAt + 2 * pauseAfter(retryAt - scheduled) : retryAt
   }
@@ -206,7 +213,16 @@ export class Plan {
       error: '',
     }
     const requestedAt = record.requestedAt >= scheduled ? record.requestedAt : 0
-    return withAttempt({ ...record, nextAt: this.next(scheduled), requestedAt }, attempt)
+    const nextAt = this.next(scheduled)
+    return this.#withRetry(withAttempt({ ...record, nextAt, requestedAt }, attempt))
+  }
+
+  /** Records what follows a failure. The start does so too, because the process can die. */
+  #withRetry(record: Running): Running {
+    const { attempt } = record
+    return attempt.number >= this.attempts
+      ? { ...record, retryAt: 0, maxAttempts: this.attempts }
+      : { ...record, retryAt: attempt.number && backoffEnd(attempt), maxAttempts: 0 }
   }
 
   /** Returns when the run after `scheduled` is overdue. */
@@ -215,6 +231,10 @@ export class Plan {
     const lateness = clamp((this.next(next) - next) / 2, MIN_LATENESS, MAX_LATENESS)
     return next + lateness + (last?.durationMs ?? 0)
   }
+}
+
+function backoffEnd({ number, startedAt, durationMs }: Attempt): number {
+  return startedAt + durationMs + SECOND * 5 ** clamp(number - 1, 0, MAX_BACKOFF_EXPONENT)
 }
 
 function pauseAfter(sinceScheduled: number): number {

@@ -41,11 +41,17 @@ export interface JobRecord {
   /** One more scheduled time, from `electctl jobs run`. */
   requestedAt: number
   pausedUntil: number
+  /** For readers: the earliest retry, unless `attempt` succeeds. */
+  retryAt: number
+  /** For readers: the limit, if `attempt` has reached it. */
+  maxAttempts: number
   /** Before `attempt`, and only while that has not failed. */
   lastFailure?: Attempt
   /** A letter for each time that ran before that of `attempt`. */
   history: string
 }
+
+export const NO_RETRY = { retryAt: 0, maxAttempts: 0 }
 
 export const EMPTY_RECORD: JobRecord = {
   schedule: '',
@@ -54,6 +60,7 @@ export const EMPTY_RECORD: JobRecord = {
   nextAt: 0,
   requestedAt: 0,
   pausedUntil: 0,
+  ...NO_RETRY,
   history: '',
 }
 
@@ -99,6 +106,8 @@ export function parseRecord(text: string): JobRecord {
     nextAt: timeOf(job, 'next_at'),
     requestedAt: timeOf(job, 'requested_at'),
     pausedUntil: timeOf(job, 'paused_until'),
+    retryAt: timeOf(job, 'retry_at'),
+    maxAttempts: numberOf(job, 'max_attempts'),
     lastFailure: attemptOf(job, 'last_failure'),
     history: stringOf(job, 'history'),
   }
@@ -120,7 +129,7 @@ function* shorterForms(record: JobRecord): Generator<JobRecord> {
   const success = record.success && { ...record.success, candidate: '' }
   yield (record = { ...record, success })
   yield (record = { ...record, lastFailure: undefined })
-  yield (record = { ...cutErrors(record, 0), history: '', nextAt: 0 })
+  yield (record = { ...cutErrors(record, 0), history: '', nextAt: 0, ...NO_RETRY })
   yield { ...record, success: success && { ...success, host: '' } }
 }
 
@@ -145,6 +154,8 @@ function toJson({ success, ...job }: JobRecord): string {
       next_at: optionalTime(job.nextAt),
       requested_at: optionalTime(job.requestedAt),
       paused_until: optionalTime(job.pausedUntil),
+      retry_at: optionalTime(job.retryAt),
+      max_attempts: job.maxAttempts || undefined,
       history: job.history || undefined,
       attempt: job.attempt && membersOf(job.attempt),
       last_failure: job.lastFailure && membersOf(job.lastFailure),

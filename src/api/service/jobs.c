@@ -43,6 +43,8 @@ static void *new_message(const struct api_call *call, const ProtobufCMessageDesc
             *(int64_t *)member = json_integer_value(value);
         } else if (field->type == PROTOBUF_C_TYPE_INT32) {
             *(int32_t *)member = (int32_t)json_integer_value(value);
+        } else if (field->type == PROTOBUF_C_TYPE_BOOL) {
+            *(protobuf_c_boolean *)member = json_is_true(value);
         } else {
             assert(field->type == PROTOBUF_C_TYPE_MESSAGE);
             *(void **)member = new_message(call, field->descriptor, value);

@@ -154,6 +154,12 @@ static bool is_mismatch(const struct job_plan *plan, const struct job_record *re
             (ours != NULL && !was_requested && attempt->period.us != ours->at * SECOND_US));
 }
 
+static int64_t backoff_after_ms(const struct job_plan *plan, const struct job_attempt *attempt,
+                                int64_t max_ms)
+{
+    return min(BACKOFF_MIN_MS << min(attempt->number - 1, 20), min(plan->length_ms / 4, max_ms));
+}
+
 /*
  * Returns the remaining time of the exponential backoff after a failed attempt. The backoff starts when the
  * attempt ends. If the attempt has no recorded end because its host died, the backoff starts when the attempt
@@ -162,8 +168,7 @@ static bool is_mismatch(const struct job_plan *plan, const struct job_record *re
 static int64_t remaining_backoff_ms(const struct job_plan *plan, const struct job_attempt *attempt,
                                     bool has_run, struct wall now)
 {
-    int64_t longest_ms = min(plan->length_ms / 4, has_run ? BACKOFF_MAX_MS : FIRST_BACKOFF_MAX_MS);
-    int64_t backoff_ms = min(BACKOFF_MIN_MS << min(attempt->number - 1, 20), longest_ms);
+    int64_t backoff_ms = backoff_after_ms(plan, attempt, has_run ? BACKOFF_MAX_MS : FIRST_BACKOFF_MAX_MS);
     int64_t left_ms = (attempt->started.us - now.us) / 1000 + attempt->duration_ms + backoff_ms;
     return left_ms < 0 ? 0 : min(left_ms, backoff_ms);
 }
@@ -231,6 +236,22 @@ static struct wall first_due_time(const struct job_plan *plan)
     return due_time(plan, &period, duration_ms);
 }
 
+static void set_retry(const struct job_plan *plan, struct job_record *record)
+{
+    const struct job_attempt *attempt = &record->attempt;
+    record->retry = (struct job_retry){.max_attempts = 0};
+    if (attempt->result == JOB_RESULT_SUCCEEDED || attempt->number == 0) {
+        return;
+    }
+    if (plan->attempts_max > 0 && attempt->number >= plan->attempts_max) {
+        record->retry.max_attempts = plan->attempts_max;
+    } else {
+        /* A host that has not made an attempt yet has the shortest backoff. */
+        int64_t ms = attempt->duration_ms + backoff_after_ms(plan, attempt, FIRST_BACKOFF_MAX_MS);
+        record->retry.at.us = attempt->started.us + ms * 1000;
+    }
+}
+
 void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,
                 struct wall now)
 {
@@ -261,12 +282,14 @@ void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t
                                   .started = now};
     job_text_set(attempt.host, sizeof attempt.host, host);
     job_replace_attempt(record, &attempt);
+    set_retry(plan, record);
     job_text_set(record->schedule, sizeof record->schedule, plan->text);
 }
 
 void plan_finish(const struct job_plan *plan, struct job_record *record, const char *candidate,
                  struct wall now)
 {
+    set_retry(plan, record);
     if (record->attempt.result == JOB_RESULT_SUCCEEDED) {
         record->success = (struct job_success){.invoked = plan->invoked, .finished = now};
         job_text_set(record->success.host, sizeof record->success.host, record->attempt.host);

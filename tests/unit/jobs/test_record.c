@@ -12,7 +12,9 @@
 #define FAILURE(error)                                                                   \
     "{\"result\":\"failed\",\"status\":1,\"number\":2,\"host\":\"b\"," TIME("period", 3) \
         TIME("invoked_at", 4) TIME("started_at", 5) error "\"duration_ms\":7}"
-#define CONTROLS          TIME("next_at", 6) TIME("requested_at", 7) TIME("paused_until", 8)
+#define CONTROLS       \
+    TIME("next_at", 6) \
+    TIME("requested_at", 7) TIME("paused_until", 8) TIME("retry_at", 9) "\"max_attempts\":2,"
 #define EXPLAINED_FAILURE FAILURE("\"error\":\"OSError\",")
 
 static const char release_0_3[] = HEAD "\"forgotten\":true,\"attempt\":" FAILURE("") "}}";

@@ -101,8 +101,47 @@ static void fields_are_derived_from_the_record(void **state)
     }
 }
 
+static void a_failure_has_a_retry_or_no_attempts_left(void **state)
+{
+#define SERVICE(result) .runner = JOB_RUNNER_SERVICE, .attempt = ATTEMPT(result, 1, 60, 60)
+#define COMMAND(result) .runner = JOB_RUNNER_COMMAND, .attempt = ATTEMPT(result, 1, 60, 60)
+    static const struct {
+        const char *name;
+        const char *leader;
+        const char *retry_at;
+        bool is_exhausted;
+        struct job_record record;
+    } cases[] = {
+        {"older runner", "", "", false, {SERVICE(FAILED), .next = AT(900), .paused_until = AT(800)}},
+        {"failed", "", TIME("20:00"), false, {SERVICE(FAILED), .retry.at = AT(1200), .next = AT(1201)}},
+        {"lost", "", TIME("01:01"), false, {SERVICE(RUNNING), .retry.at = AT(61)}},
+        {"running", "h", "", false, {SERVICE(RUNNING), .retry.at = AT(61)}},
+        {"last attempt is running", "h", "", false, {SERVICE(RUNNING), .retry.max_attempts = 1}},
+        {"last attempt is lost", "", "", true, {SERVICE(RUNNING), .retry.max_attempts = 1}},
+        {"next run is first", "", "", true, {SERVICE(FAILED), .retry.at = AT(1200), .next = AT(1200)}},
+        {"next run is due", "", "", true, {SERVICE(FAILED), .retry.at = AT(61), .next = AT(1000)}},
+        {"paused", "", TIME("20:00"), false, {SERVICE(FAILED), .retry.at = AT(61), .paused_until = AT(1200)}},
+        {"paused past the next run",
+         "",
+         "",
+         false,
+         {SERVICE(FAILED), .retry.at = AT(61), .paused_until = AT(1200), .next = AT(1100)}},
+        {"a host is waiting", "h", TIME("20:00"), false, {COMMAND(FAILED), .retry.at = AT(1200)}},
+        {"no host is waiting", "", "", false, {COMMAND(FAILED), .retry.at = AT(1200)}},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(cases); i++) {
+        json_t *view = job_view(STR("kind"), STR("job"), str_of(cases[i].leader), &cases[i].record, NOW);
+        check_text(cases[i].name, json_string_value(json_object_get(view, "retry_at")), cases[i].retry_at);
+        check_text(cases[i].name,
+                   json_is_true(json_object_get(view, "attempts_exhausted")) ? "exhausted" : "",
+                   cases[i].is_exhausted ? "exhausted" : "");
+        json_decref(view);
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(fields_are_derived_from_the_record)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(fields_are_derived_from_the_record),
+                                       cmocka_unit_test(a_failure_has_a_retry_or_no_attempts_left)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

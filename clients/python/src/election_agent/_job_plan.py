@@ -141,7 +141,7 @@ class Plan:
             error=error_line(outcome.error),
         )
         if not succeeded:  # due_at stays, so that a failing job becomes overdue
-            return replace(record, attempt=attempt, last_failure=None)
+            return self._with_retry(replace(record, attempt=attempt, last_failure=None), attempt)
         return replace(
             record,
             attempt=attempt,
@@ -150,6 +150,8 @@ class Plan:
             next_at=self.next(own.period),
             requested_at=record.requested_at if record.requested_at > own.period else 0,
             paused_until=record.paused_until if record.paused_until > own.started_at else 0,
+            retry_at=0,
+            max_attempts=0,
         )
 
     def is_replaced(self, run: Run, stored: Record | None) -> bool:
@@ -180,7 +182,8 @@ class Plan:
             record = replace(record, schedule=self.schedule.text, due_at=due_at)
         elif record.runner == _RUNNER:
             return record
-        return replace(record, runner=_RUNNER, next_at=self.next(scheduled))
+        next_at = self.next(scheduled)
+        return replace(record, runner=_RUNNER, next_at=next_at, retry_at=0, max_attempts=0)
 
     def _start_at(self, record: Record, scheduled: int) -> int | None:
         """Return when this process may start an attempt, or None if no run is owed."""
@@ -195,8 +198,7 @@ class Plan:
         if attempt.number >= self.attempts:
             return None
         # A running attempt is retried too, because only the lease shows whether it is alive.
-        backoff: int = _SECOND * 5 ** min(attempt.number - 1, _MAX_BACKOFF_EXPONENT)
-        retry_at = attempt.started_at + attempt.duration_ms + backoff
+        retry_at = _backoff_end(attempt)
         if attempt.host == self._host:  # other hosts go first
             retry_at += 2 * _pause(retry_at - scheduled)
         return retry_at
@@ -215,7 +217,13 @@ class Plan:
         )
         requested_at = record.requested_at if record.requested_at >= scheduled else 0
         record = replace(record, next_at=self.next(scheduled), requested_at=requested_at)
-        return Run(_with_attempt(record, attempt), attempt)
+        return Run(self._with_retry(_with_attempt(record, attempt), attempt), attempt)
+
+    def _with_retry(self, record: Record, attempt: Attempt) -> Record:
+        """Record what follows a failure. The start does so too, because the process can die."""
+        if attempt.number >= self.attempts:
+            return replace(record, retry_at=0, max_attempts=self.attempts)
+        return replace(record, retry_at=attempt.number and _backoff_end(attempt), max_attempts=0)
 
     def _deadline(self, scheduled: int) -> int:
         half_interval = (self.next(scheduled) - scheduled) // 2
@@ -228,6 +236,11 @@ class Plan:
 
 def _pause(since_scheduled: int) -> int:
     return min(max(since_scheduled // 10, _MIN_PAUSE), _MAX_PAUSE)
+
+
+def _backoff_end(attempt: Attempt) -> int:
+    backoff: int = _SECOND * 5 ** min(attempt.number - 1, _MAX_BACKOFF_EXPONENT)
+    return attempt.started_at + attempt.duration_ms + backoff
 
 
 def _with_attempt(record: Record, attempt: Attempt) -> Record:

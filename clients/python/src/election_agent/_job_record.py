@@ -63,6 +63,8 @@ class Record:
     next_at: int = 0  # the next scheduled time, for readers that cannot evaluate the schedule
     requested_at: int = 0  # one more scheduled time, from `electctl jobs run`
     paused_until: int = 0
+    retry_at: int = 0  # for readers: the earliest retry, unless `attempt` succeeds
+    max_attempts: int = 0  # for readers: the limit, if `attempt` has reached it
     last_failure: Attempt | None = None  # before `attempt`, and only while that has not failed
     history: str = ""  # a letter for each time that ran before that of `attempt`
 
@@ -96,6 +98,8 @@ def parse_record(text: str) -> Record:
         next_at=_time(job, "next_at"),
         requested_at=_time(job, "requested_at"),
         paused_until=_time(job, "paused_until"),
+        retry_at=_time(job, "retry_at"),
+        max_attempts=_number(job, "max_attempts"),
         last_failure=_parse_attempt(job, "last_failure"),
         history=_member(job, "history", str),
     )
@@ -131,7 +135,8 @@ def _shorter_forms(record: Record) -> Iterator[Record]:
     success = replace(record.success, candidate="") if record.success else None
     yield (record := replace(record, success=success))
     yield (record := replace(record, last_failure=None))
-    yield (record := replace(_cut_errors(record, 0), history="", next_at=0))
+    record = replace(record, history="", next_at=0, retry_at=0, max_attempts=0)
+    yield (record := _cut_errors(record, 0))
     yield replace(record, success=replace(success, host="") if success else None)
 
 
@@ -158,6 +163,8 @@ def _to_json(record: Record) -> str:
         "next_at": record.next_at and format_time(record.next_at),
         "requested_at": record.requested_at and format_time(record.requested_at),
         "paused_until": record.paused_until and format_time(record.paused_until),
+        "retry_at": record.retry_at and format_time(record.retry_at),
+        "max_attempts": record.max_attempts,
         "history": record.history,
         "attempt": record.attempt and _attempt_members(record.attempt),
         "last_failure": record.last_failure and _attempt_members(record.last_failure),

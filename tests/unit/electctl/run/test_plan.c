@@ -413,9 +413,41 @@ static void outdated_due_time_is_replaced_without_a_warning(void **state)
     }
 }
 
+static void an_attempt_records_what_follows_a_failure(void **state)
+{
+    static const struct {
+        uint32_t number;
+        uint32_t limit;
+        enum job_result result;
+        int64_t retry_after_ms;
+        uint32_t max_attempts;
+    } rows[] = {
+        {1, 0, JOB_RESULT_RUNNING, 1000}, {2, 3, JOB_RESULT_FAILED, 2500}, {9, 0, JOB_RESULT_FAILED, 10500},
+        {3, 3, JOB_RESULT_RUNNING, 0, 3}, {3, 3, JOB_RESULT_FAILED, 0, 3}, {3, 3, JOB_RESULT_SUCCEEDED},
+        {0, 3, JOB_RESULT_FAILED},
+    };
+    const struct wall now = wall(1800000000);
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct job_plan plan;
+        struct job_record r = {.retry = {{1}, 1}};
+        plan_once_per(&plan, now, 86400);
+        plan.attempts_max = rows[i].limit;
+        plan_start(&plan, &r, rows[i].number, "host", now);
+        if (rows[i].result != JOB_RESULT_RUNNING) {
+            r.attempt.result = rows[i].result;
+            r.attempt.duration_ms = 500;
+            plan_finish(&plan, &r, "candidate", now);
+        }
+        assert_int_equal(r.retry.at.us,
+                         rows[i].retry_after_ms != 0 ? now.us + rows[i].retry_after_ms * 1000 : 0);
+        assert_int_equal(r.retry.max_attempts, rows[i].max_attempts);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(an_attempt_records_what_follows_a_failure),
         cmocka_unit_test_setup(thirty_nights_with_jitter_have_thirty_successes, reset),
         cmocka_unit_test_setup(period_includes_its_first_instant_and_not_its_end, reset),
         cmocka_unit_test_setup(start_is_at_most_five_minutes_early, reset),

@@ -165,8 +165,10 @@ final class JobPlan {
       record.nextAt = next(period);
       record.requestedAt = record.requestedAt > period ? record.requestedAt : 0;
       record.pausedUntil = record.pausedUntil > own.startedAt() ? record.pausedUntil : 0;
+      record.clearRetry();
     } else { // due_at stays, so that a failing job becomes overdue
       record.lastFailure = null;
+      setRetry(record);
     }
     return Optional.of(record);
   }
@@ -211,6 +213,7 @@ final class JobPlan {
     record.schedule = schedule.text;
     record.dueAt = hasSchedule ? stored.dueAt : dueAt(scheduled, stored.attempt);
     record.runner = RUNNER;
+    record.clearRetry();
     record.nextAt = next(scheduled);
     return record;
   }
@@ -223,7 +226,23 @@ final class JobPlan {
     long number = last != null && last.period() == scheduled ? last.number() + 1 : 1;
     var running = new Attempt("running", 0, number, host, scheduled, scheduled, now, 0, "");
     replaceAttempt(record, running);
+    setRetry(record);
     return new Run(record);
+  }
+
+  /** Records what follows a failure. The start does so too, because the process can die. */
+  private void setRetry(JobRecord record) {
+    record.clearRetry();
+    if (record.attempt.number() >= attempts) {
+      record.maxAttempts = attempts;
+    } else if (record.attempt.number() > 0) {
+      record.retryAt = backoffEnd(record.attempt);
+    }
+  }
+
+  private static long backoffEnd(Attempt attempt) {
+    long exponent = Math.min(attempt.number() - 1, MAX_BACKOFF_EXPONENT);
+    return attempt.startedAt() + attempt.durationMillis() + SECOND * (long) Math.pow(5, exponent);
   }
 
   /** Moves the old attempt into the history and the last failure. */
@@ -263,9 +282,7 @@ final class JobPlan {
       return NEVER;
     }
     // A running attempt is retried too, because only the lease shows whether it is alive.
-    long exponent = Math.min(attempt.number() - 1, MAX_BACKOFF_EXPONENT);
-    long backoff = SECOND * (long) Math.pow(5, exponent);
-    long retryAt = attempt.startedAt() + attempt.durationMillis() + backoff;
+    long retryAt = backoffEnd(attempt);
     // Other hosts go first.
     return retryAt + (attempt.host().equals(host) ? 2 * pauseAfter(retryAt - scheduled) : 0);
   }

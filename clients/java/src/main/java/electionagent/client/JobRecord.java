@@ -43,6 +43,7 @@ final class JobRecord implements Cloneable {
             record.cutErrors(0);
             record.history = "";
             record.nextAt = 0;
+            record.clearRetry();
           },
           record -> record.shortenSuccess(false));
 
@@ -54,6 +55,8 @@ final class JobRecord implements Cloneable {
   long nextAt; // the next scheduled time, for readers that cannot evaluate the schedule
   long requestedAt; // one more scheduled time, from `electctl jobs run`
   long pausedUntil;
+  long retryAt; // for readers: the earliest retry, unless the attempt succeeds
+  long maxAttempts; // for readers: the limit, if the attempt has reached it
   Attempt lastFailure; // before the attempt, and only while that has not failed
   String history = ""; // a letter for each time that ran before that of the attempt
 
@@ -133,6 +136,8 @@ final class JobRecord implements Cloneable {
     record.nextAt = job.time("next_at");
     record.requestedAt = job.time("requested_at");
     record.pausedUntil = job.time("paused_until");
+    record.retryAt = job.time("retry_at");
+    record.maxAttempts = job.number("max_attempts");
     record.lastFailure = parseAttempt(job, "last_failure");
     record.history = job.string("history");
     return record;
@@ -163,6 +168,11 @@ final class JobRecord implements Cloneable {
     } catch (CloneNotSupportedException e) {
       throw new AssertionError(e);
     }
+  }
+
+  void clearRetry() {
+    retryAt = 0;
+    maxAttempts = 0;
   }
 
   String format() {
@@ -205,6 +215,8 @@ final class JobRecord implements Cloneable {
     job.put("next_at", nextAt == 0 ? "" : formatTime(nextAt));
     job.put("requested_at", requestedAt == 0 ? "" : formatTime(requestedAt));
     job.put("paused_until", pausedUntil == 0 ? "" : formatTime(pausedUntil));
+    job.put("retry_at", retryAt == 0 ? "" : formatTime(retryAt));
+    job.put("max_attempts", maxAttempts == 0 ? "" : maxAttempts);
     job.put("history", history);
     job.put("attempt", attempt == null ? "" : attempt.members());
     job.put("last_failure", lastFailure == null ? "" : lastFailure.members());
