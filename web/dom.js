@@ -1,5 +1,8 @@
 // Elements with text in them: what users named can never become markup.
 
+// Directional overrides in a name or an error would display the following text reversed.
+const visible = (text) => text.replace(/[\u202a-\u202e\u2066-\u2069]/g, (c) => `\\u${c.charCodeAt(0).toString(16)}`);
+
 export function h(tag, props = {}, ...children) {
   const node = document.createElement(tag);
   for (const [key, value] of Object.entries(props)) {
@@ -7,7 +10,8 @@ export function h(tag, props = {}, ...children) {
     else if (key in node && key !== 'list') node[key] = value;
     else node.setAttribute(key, value);
   }
-  node.append(...children.filter((child) => child !== null && child !== undefined && child !== ''));
+  node.append(...children.filter((child) => child !== null && child !== undefined && child !== '')
+    .map((child) => (typeof child === 'string' ? visible(child) : child)));
   return node;
 }
 
@@ -19,7 +23,8 @@ export const link = (kind, name) => [h('a', { href: `#${encodeURIComponent(kind)
 
 // Sets only what has changed: screen readers and selections are left in peace.
 export function say(node, text) {
-  if (node.textContent !== text) node.textContent = text;
+  const shown = visible(`${text}`);
+  if (node.textContent !== shown) node.textContent = shown;
 }
 
 const STEPS = [[86400e3, 'd'], [3600e3, 'h'], [60e3, 'min'], [1e3, 's']];

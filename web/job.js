@@ -1,5 +1,5 @@
 // The display of one job, in the table and in the details. Behind a load balancer, the job can come
-// from an agent before 0.4.0, which sends no next run, error, last failure or history.
+// from an older agent, which sends no retry, or before 0.4.0 no next run, error, last failure or history.
 import { clock, h, span } from './dom.js';
 
 const FAILURES = { failed: 'Failed', timeout: 'Timed out', aborted: 'Aborted', lost: 'Lost without a result' };
@@ -21,14 +21,16 @@ function state(job, now) {
   if (job.last_attempt?.result === 'running') note = `started ${relative(Math.min(now, time(job.last_attempt.at)), now)}${where(job.last_attempt)}`;
   else if (job.state === 'paused') note = `until ${clock(time(job.paused_until))}`;
   else if (job.state === 'overdue') note = `by ${distance(time(job.due_at), now)}`;
+  if (job.attempts_exhausted && job.state !== 'paused') note = [note, 'no attempts left'].filter(Boolean).join(', ');
   return withNote(h('span', { className: `state ${job.state}` }, job.state), note);
 }
 
 function nextRun(job, now) {
   if (job.requested_at) return job.paused_until ? 'After the pause' : 'Requested';
-  const at = time(job.next_at);
+  const dateTime = job.retry_at || job.next_at;
+  const at = time(dateTime);
   if (!at) return quiet('Unknown');
-  return h('time', { dateTime: job.next_at, title: clock(at) }, at > now ? '' : 'due ', relative(at, now));
+  return h('time', { dateTime, title: clock(at) }, job.retry_at ? 'retry ' : '', at > now ? '' : 'due ', relative(at, now));
 }
 
 function lastSuccess({ last_success: success }, now) {
@@ -62,7 +64,7 @@ function results(job) {
 // The columns of the table, as [title, content].
 export const jobColumns = (job, now) => [
   ['State', state(job, now)],
-  ['Next run', withNote(nextRun(job, now), job.schedule)],
+  ['Next run', withNote(nextRun(job, now), job.schedule && h('div', { className: 'schedule' }, job.schedule))],
   ['Last success', lastSuccess(job, now)],
   ['Last failure', lastFailure(job)],
   ['Last 30 results', results(job)],

@@ -51,6 +51,8 @@ def test_each_state_is_explained(agent, chromium):  # noqa: F811
     cases = {  # the record, and patterns for the state, the next run and the last failure
         "overdue": (record(due_at=at(-2.5), next_at=at(-4.5)), r"overdue\nby 2 h .*", r"due 4 h .* ago", NONE),
         "command": (record(attempt=attempt("failed", status=42)), "failed", "in 3 h .*", r"Failed with status 42\n.* on web-1"),
+        "exhausted": (record(attempt=attempt("failed"), max_attempts=1), "failed\nno attempts left", "in 3 h .*", "Failed with .*\n.*"),
+        "failing": (record(attempt=attempt("failed", error="a\u202eb"), retry_at=at(1.5)), "failed", "retry in 1 h .*", r"a\\u202eb\n.*"),
         "lost": (record(attempt=attempt("running")), "failed", "in 3 h .*", r"Lost without a result\n.* on web-1"),
         "timeout": (record(attempt=attempt("timeout", error="Canceled")), "failed", "in 3 h .*", r"Timed out: Canceled\n.* on web-1"),
         "paused": (record(paused_until=at(6.5)), r"paused\nuntil .*", "in 6 h .*", NONE),
@@ -87,11 +89,23 @@ def test_a_healthy_history_has_no_red(agent, chromium):  # noqa: F811
 
 def test_a_long_error_fits_every_window(agent, chromium, request):  # noqa: F811
     request.addfinalizer(lambda: chromium.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {}))
-    open_page(chromium, agent, **{"long-name" * 8: record(attempt=attempt("failed", error="E" * 120, host="h" * 64), history="srf" * 10)})
-    for width in 320, 720, 1100, 1125, 1400:
+    open_page(chromium, agent, **{"long-name" * 8: record(attempt=attempt("failed", error="E" * 120, host="h" * 64), history="srf" * 10,
+                                                             schedule="CRON_TZ=Europe/Berlin " + "1," * 60 + "2 * * * *")})
+    for width in 320, 720, 1100, 1125, 1220, 1400:
         chromium.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": False})
         assert chromium.execute_script("""return [...document.querySelectorAll('html, #job-rows tr > *')]
             .filter((node) => node.scrollWidth > node.clientWidth).map((node) => node.dataset.label ?? node.tagName)""") == [], width
+
+
+def test_a_time_zone_is_not_broken(agent, chromium, request):  # noqa: F811
+    request.addfinalizer(lambda: chromium.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {}))
+    open_page(chromium, agent, report=record(schedule="CRON_TZ=Europe/Berlin 0 2 * * *", attempt=attempt("failed", error="E " * 60)))
+    for width in 1280, 1920:
+        chromium.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": False})
+        assert chromium.execute_script("""const text = document.querySelector('#job-rows .schedule').firstChild, zone = new Range();
+            zone.setStart(text, 0);
+            zone.setEnd(text, text.data.indexOf(' '));
+            return zone.getClientRects().length""") == 1, width
 
 
 def test_a_pause_appears_without_a_reload_and_the_error_stays_selected(agent, chromium):  # noqa: F811
