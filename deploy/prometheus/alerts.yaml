@@ -10,6 +10,7 @@ groups:
         expr: vector(0)
 
       # Elections and jobs. All agents of a store report the same ones, so these rules aggregate.
+      # Their actions quote the names for a shell, so that a command can be pasted.
       # The first two rules omit the shards and slots of a group, which has its own alerts.
       # `|.*` clears `group` for other elections, where it can be a label of the scrape target.
       - alert: ElectionHasNoLeader
@@ -21,7 +22,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Election {{ $labels.kind }}/{{ $labels.election }} has waiting candidates but no leader ({{ $labels.reason }})"
-          action: "Run `electctl elect info` or open the status page to see what blocks the election and until when. See docs/operations/monitoring.md#alerts"
+          action: >-
+            Run `electctl elect info --kind='{{ reReplaceAll "'" "'\"'\"'" $labels.kind }}' {{ if match "^-" $labels.election }}-- {{ end }}'{{ reReplaceAll "'" "'\"'\"'" $labels.election }}'`
+            or open the status page to see what blocks the election and until when. See docs/operations/monitoring.md#alerts
       - alert: ElectionFlapping
         expr: >-
           max by (job, agent, kind, election) (
@@ -40,7 +43,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Election {{ $labels.kind }}/{{ $labels.election }} must always have a leader, but has none"
-          action: "Run `electctl elect info` to check for a hold-off. Check that its candidates are running, and search their logs for connection and authentication errors. See docs/operations/monitoring.md#required-elections-and-groups"
+          action: >-
+            Run `electctl elect info --kind='{{ reReplaceAll "'" "'\"'\"'" $labels.kind }}' {{ if match "^-" $labels.election }}-- {{ end }}'{{ reReplaceAll "'" "'\"'\"'" $labels.election }}'`
+            to check for a hold-off. Check that its candidates are running, and search their logs for connection and authentication errors. See docs/operations/monitoring.md#required-elections-and-groups
       # web/elections.js has the same threshold. ElectionShardKeepsFailing covers the groups that an agent reports.
       - alert: ElectionWorkKeepsFailing
         expr: >-
@@ -51,7 +56,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The leaders of {{ $labels.kind }}/{{ $labels.election }} keep failing or crashing"
-          action: "Run `electctl elect info` to find the recent leaders, and search their logs for `work failed` or a crash. See docs/operations/monitoring.md#failing-work"
+          action: >-
+            Run `electctl elect info --kind='{{ reReplaceAll "'" "'\"'\"'" $labels.kind }}' {{ if match "^-" $labels.election }}-- {{ end }}'{{ reReplaceAll "'" "'\"'\"'" $labels.election }}'`
+            to find the recent leaders, and search their logs for `work failed` or a crash. See docs/operations/monitoring.md#failing-work
       # An agent reports 0 if the members use other agents, so the rule needs the series of all agents.
       - alert: ElectionGroupHasNoMembers
         expr: >-
@@ -95,14 +102,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Job {{ $labels.kind }}/{{ $labels.election }} has failed, and no retry has succeeded"
-          action: "Run `electctl jobs show` for the error and the host, and read the job's log there. See docs/operations/troubleshooting.md#a-job-has-not-run"
+          action: >-
+            Run `electctl jobs show --kind='{{ reReplaceAll "'" "'\"'\"'" $labels.kind }}' {{ if match "^-" $labels.election }}-- {{ end }}'{{ reReplaceAll "'" "'\"'\"'" $labels.election }}'`
+            for the error and the host, and read the job's log there. See docs/operations/troubleshooting.md#a-job-has-not-run
       - alert: ElectionJobOverdue
         expr: max by (job, agent, kind, election) (election_agent_job_state{state="overdue"})
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "Job {{ $labels.kind }}/{{ $labels.election }} did not succeed in time"
-          action: "Run `electctl jobs show`. If there is no recent attempt, check that the service's replicas are running, or that cron starts the command. If the job is retired, run `electctl jobs forget`. See docs/operations/troubleshooting.md#a-job-has-not-run"
+          action: >-
+            Run `electctl jobs show --kind='{{ reReplaceAll "'" "'\"'\"'" $labels.kind }}' {{ if match "^-" $labels.election }}-- {{ end }}'{{ reReplaceAll "'" "'\"'\"'" $labels.election }}'`.
+            If there is no recent attempt, check that the service's replicas are running, or that cron starts the command.
+            If the job is retired, replace `show` with `forget`. See docs/operations/troubleshooting.md#a-job-has-not-run
       - alert: ElectionJobsNotMonitored
         expr: min by (job, agent) (election_agent_listing_failed) == 1
         for: 10m

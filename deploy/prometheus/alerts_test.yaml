@@ -80,7 +80,7 @@ tests:
           - exp_labels: {severity: critical, job: election-agent, agent: ea, kind: default, election: mailer, reason: hold_off}
             exp_annotations:
               summary: "Election default/mailer has waiting candidates but no leader (hold_off)"
-              action: "Run `electctl elect info` or open the status page to see what blocks the election and until when. See docs/operations/monitoring.md#alerts"
+              action: "Run `electctl elect info --kind='default' 'mailer'` or open the status page to see what blocks the election and until when. See docs/operations/monitoring.md#alerts"
 
   - name: a certificate expires in just over a week, then in less, and there is none
     interval: 1m

@@ -92,6 +92,8 @@ int command_print(struct buf *text, int code);
 
 /* Appends the help for `command`, or the overview of all commands if it is NULL. */
 void help_write(const struct command *command, struct buf *out);
+/* Ends the current line, and appends an indented paragraph. */
+void help_write_wrapped(struct str text, struct buf *out);
 
 #define C(name, function, options, store, min_args, max_args, arguments, summary, example) \
     extern const struct option options_##options[];                                        \

@@ -1,5 +1,7 @@
 #include "electctl/direct.h"
 
+#include <stdlib.h>
+
 #include "base/hlc.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -29,6 +31,7 @@ struct direct {
     struct ctl_response *response;
     bool done;
     bool needs_tables;
+    bool must_reopen;    /* a PostgreSQL store was unavailable, so it is still open only for reading */
     bool has_found_data; /* a Redis store can have data, but no store ID */
     bool has_reported_missing;
     json_t *standby_states; /* during direct_list_standby() */
@@ -382,7 +385,7 @@ void direct_observe(struct direct *direct, struct direct_observer *observer)
     }
 }
 
-bool direct_wait(struct direct *direct, int64_t ms)
+static bool wait_for_status(struct direct *direct, int64_t ms)
 {
     run_for(direct->loop, ms);
     store_status(direct->store, &direct->status);
@@ -397,7 +400,7 @@ static void wait_for_id(struct direct *direct)
     struct mono deadline = mono_add_ms(loop_refresh(direct->loop), STORE_ID_MS);
     while (direct->status.state == STORE_UP && direct->status.id[0] == '\0' &&
            direct->status.reason[0] == '\0' && mono_before(loop_now(direct->loop), deadline)) {
-        (void)direct_wait(direct, CONNECT_POLL_MS);
+        (void)wait_for_status(direct, CONNECT_POLL_MS);
     }
 }
 
@@ -413,7 +416,7 @@ static enum err connect_store(struct direct *direct, bool read_only, struct erro
                                           .user = direct};
     enum err err = drivers_open(&direct->store, &direct->settings, options, error);
     struct mono deadline = mono_add_ms(loop_refresh(direct->loop), CONNECT_MS);
-    while (err == EA_OK && !direct_wait(direct, CONNECT_POLL_MS) && !direct->status.permanent &&
+    while (err == EA_OK && !wait_for_status(direct, CONNECT_POLL_MS) && !direct->status.permanent &&
            mono_before(loop_now(direct->loop), deadline)) {
     }
     return err;
@@ -425,9 +428,10 @@ static enum err connect_store(struct direct *direct, bool read_only, struct erro
  */
 static enum err reopen_for_writing(struct direct *direct, enum direct_access access, struct error *error)
 {
-    direct->needs_tables = access == DIRECT_CHANGE || (!target_has_prefix(direct->invocation) &&
-                                                       postgres_has_other_store(direct->store));
+    direct->needs_tables = access != DIRECT_WRITE || (!target_has_prefix(direct->invocation) &&
+                                                      postgres_has_other_store(direct->store));
     bool is_up = direct->status.state == STORE_UP;
+    direct->must_reopen = direct->needs_tables && !is_up;
     /* A writer can repair a store that a reader rejects, such as one without an epoch row. */
     if (direct->needs_tables ? !is_up || direct_is_missing(direct) : !is_up && !direct->status.permanent) {
         return EA_OK;
@@ -438,14 +442,29 @@ static enum err reopen_for_writing(struct direct *direct, enum direct_access acc
     return connect_store(direct, false, error);
 }
 
+bool direct_wait(struct direct *direct, int64_t ms)
+{
+    if (wait_for_status(direct, ms) && direct->must_reopen) {
+        struct error error;
+        /* The same settings have opened the store before. */
+        if (reopen_for_writing(direct, DIRECT_CHANGE, &error) != EA_OK) {
+            exit(command_fail(&error));
+        }
+        direct_observe(direct, direct->observer);
+    }
+    return direct->status.state == STORE_UP;
+}
+
 enum err direct_open(struct direct **out, const struct invocation *invocation,
                      const struct election_config *config, enum direct_access access, struct error *error)
 {
     struct direct *direct = mem_zalloc(sizeof *direct);
     struct election_config scope = *config;
+    bool is_for_all = access == DIRECT_READ_ALL || access == DIRECT_CHANGE_ALL;
+    bool is_reader = access == DIRECT_READ || access == DIRECT_READ_ALL;
     direct->invocation = invocation;
-    log_set_level(LOG_ERROR);        /* each request reports its own failure, so hide warnings */
-    if (access == DIRECT_READ_ALL) { /* the arguments name no election, and the kind can be "*" */
+    log_set_level(LOG_ERROR); /* each request reports its own failure, so hide warnings */
+    if (is_for_all) {         /* the arguments name no election, and the kind can be "*" */
         scope.project = "electctl";
         scope.kind = KIND_DEFAULT;
     }
@@ -456,15 +475,15 @@ enum err direct_open(struct direct **out, const struct invocation *invocation,
     }
     if (err == EA_OK) {
         direct->settings.redis.other_prefix = NULL;
-        direct->settings.redis.waits_for_layout = access == DIRECT_READ || access == DIRECT_READ_ALL;
-        if (access == DIRECT_READ_ALL) {
+        direct->settings.redis.waits_for_layout = is_reader;
+        if (is_for_all) {
             direct->settings.postgres.election = STR("");
         }
         err = connect_store(direct, access != DIRECT_WRITE || is_postgres, error);
     }
     if (err == EA_OK && !is_postgres) {
         wait_for_id(direct);
-    } else if (err == EA_OK && (access == DIRECT_CHANGE || access == DIRECT_WRITE)) {
+    } else if (err == EA_OK && !is_reader) {
         err = reopen_for_writing(direct, access, error);
     }
     if (err != EA_OK) {

@@ -13,7 +13,8 @@ struct direct;
 /* How a command uses the store. Only DIRECT_WRITE initializes a store that is still empty. */
 enum direct_access {
     DIRECT_WRITE,
-    DIRECT_CHANGE, /* writes to an existing store */
+    DIRECT_CHANGE,     /* writes one election of an existing store */
+    DIRECT_CHANGE_ALL, /* writes any number of elections */
     DIRECT_READ,
     DIRECT_READ_ALL /* reads any number of elections; DIRECT_READ reads only one */
 };

@@ -4,11 +4,12 @@
 #include <string.h>
 
 #include "config/value.h"
+#include "electctl/jobs.h"
 
 #define COLUMNS 80
 #define INDENT  6
 
-static void write_wrapped(struct str text, struct buf *out)
+void help_write_wrapped(struct str text, struct buf *out)
 {
     size_t column = COLUMNS;
     for (struct str word; str_split(&text, ' ', &word);) {
@@ -48,7 +49,7 @@ static void write_options(const char *title, const struct option *table, const c
         if (row->fallback != NULL) {
             buf_format(&text, " (default: %s)", row->fallback);
         }
-        write_wrapped(buf_str(&text), out);
+        help_write_wrapped(buf_str(&text), out);
         buf_fini(&text);
     }
 }
@@ -60,7 +61,7 @@ static bool write_group(const char *first, struct buf *out)
     for (const struct command *c = commands; c->name != NULL; c++) {
         if (command_is_in_group(c, first)) {
             buf_format(out, "  %s %s", c->name, c->arguments);
-            write_wrapped(str_of(c->summary), out);
+            help_write_wrapped(str_of(c->summary), out);
         }
     }
     return out->n > before;
@@ -106,6 +107,9 @@ void help_write(const struct command *command, struct buf *out)
     } else {
         buf_format(out, "Usage: electctl %s %s\n\n%s.\n\nExample:\n  electctl %s %s\n", command->name,
                    command->arguments, command->summary, command->name, command->example);
+        if (command->run == command_jobs) {
+            jobs_write_help(out);
+        }
         write_options("Options", command->options, "", out);
         write_options("Store options", command->store ? options_store : options_none, "", out);
     }

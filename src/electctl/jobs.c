@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "core/names.h"
 #include "electctl/jobs_change.h"
-#include "electctl/jobs_session.h"
+#include "electctl/jobs_lookup.h"
 
 /* Records are kept for at least 35 days after a write, so the record outlives any pause. */
 #define PAUSE_MAX_US (CONFIG_HOUR_US * 24 * 30)
@@ -13,6 +13,7 @@ struct jobs_options {
     int64_t pause_us;
     bool all;
     int64_t wait_us;
+    bool cancel;
 };
 
 const struct option options_jobs[] = {
@@ -20,10 +21,13 @@ const struct option options_jobs[] = {
            "Duration of the pause, at most 30d. Required for pause", .low = CONFIG_SECOND_US,
            .high = PAUSE_MAX_US),
     OPTION(BOOL, struct jobs_options, all, 0, "all", NULL, NULL,
-           "Pause or resume every job of the kind, instead of NAME"),
+           "Pause or resume every job of the kind, instead of NAME. --kind '*' covers all kinds"),
     OPTION(DURATION, struct jobs_options, wait_us, 0, "wait", "TIME", NULL,
-           "Time limit for run, pause and resume (default: none, but a requested run must start within 30s)",
+           "Time limit for run, pause and resume (default: 2m for an outage, and 30s for the start of a "
+           "requested run)",
            .high = PAUSE_MAX_US),
+    OPTION(BOOL, struct jobs_options, cancel, 0, "cancel", NULL, NULL,
+           "With pause, also cancel the current run"),
     OPTION_END(struct jobs_options)};
 
 /* --- reading --- */
@@ -40,7 +44,7 @@ static bool is_store_unused(struct ctl_session *session)
            direct_store_id(session->direct, id) && id[0] == '\0' && !direct_has_data(session->direct);
 }
 
-static enum outcome list(struct ctl_session *session)
+static enum outcome print_list(struct ctl_session *session)
 {
     const struct invocation *invocation = session->invocation;
     if (is_store_unused(session)) {
@@ -72,81 +76,130 @@ static enum outcome list(struct ctl_session *session)
     return outcome == OUTCOME_SUCCESS && !healthy ? OUTCOME_NEGATIVE : outcome;
 }
 
-static enum outcome show(const struct invocation *invocation, const char *name)
+static enum outcome list(const struct invocation *invocation)
 {
-    struct jobs_session job;
+    struct ctl_session session;
+    session_open_for(&session, invocation, 0, DIRECT_READ_ALL);
+    (void)session_list_jobs(&session);
+    return (enum outcome)session_close(&session, print_list(&session));
+}
+
+/* Returns NULL and sets *err if the job cannot be read. */
+static json_t *read_view(struct ctl_job *job, const struct invocation *invocation, enum err *err)
+{
+    const struct ctl_response *response = &job->session->connection.response;
     char leader[NAME_BYTES_MAX + 1];
-    jobs_session_open(&job, invocation, name, DIRECT_READ, MONO_NEVER);
-    enum err err = session_submit(&job.session, (struct election_request){.op = OP_INFO});
-    job_text_set(leader, sizeof leader, response_text(&job.session.response, "leader"));
-    if (err == EA_OK || err == EA_NOT_FOUND) {
-        err = jobs_session_read(&job);
+    *err = jobs_submit(job, (struct election_request){.op = OP_INFO});
+    bool is_in_hold_off = election_block_parse(str_of(response_text(response, "blocked"))) == BLOCK_HOLD_OFF;
+    job_text_set(leader, sizeof leader, response_text(response, "leader"));
+    if (*err == EA_OK || *err == EA_NOT_FOUND) {
+        *err = jobs_read(job);
     }
-    if (err == EA_OK) {
-        json_t *view = job_view(str_of(job.session.kind), str_of(name), str_of(leader), &job.record,
-                                clock_wall(&clock_system));
-        if (invocation->global->output == OUTPUT_JSON) {
-            output_json(view);
-        } else {
-            jobs_print_details(view);
-        }
-        json_decref(view);
-        if (job.record.forgotten) {
-            jobs_session_note(&job, "retired with electctl jobs forget, so it is not listed or monitored");
-        }
+    if (*err == EA_NOT_FOUND) {
+        jobs_suggest(job, invocation);
     }
-    return jobs_session_close(&job, err);
+    if (*err == EA_OK) {
+        return job_view(str_of(job->kind), str_of(job->name), str_of(leader), &job->record,
+                        clock_wall(&clock_system));
+    }
+    /* During a hold-off, a store rejects the read of one record, but may still list it. */
+    json_t *row = is_in_hold_off && *err == EA_UNAVAILABLE ? jobs_find_row(job, invocation) : NULL;
+    if (row != NULL) {
+        *err = EA_OK;
+        jobs_note(job, "the store is in its hold-off, and may have lost the latest changes");
+    }
+    return row;
+}
+
+static enum outcome show(const struct invocation *invocation)
+{
+    struct jobs_session session;
+    struct ctl_job job = {.session = &session, .kind = invocation->global->kind, .name = invocation->args[1]};
+    enum err err;
+    jobs_session_open(&session, invocation, job.name, DIRECT_READ, MONO_NEVER);
+    json_t *view = read_view(&job, invocation, &err);
+    if (view != NULL && invocation->global->output == OUTPUT_JSON) {
+        output_json(view);
+    } else if (view != NULL) {
+        jobs_print_details(view);
+    }
+    json_decref(view);
+    if (job.record.forgotten) {
+        jobs_note(&job, "retired with electctl jobs forget, so it is not listed or monitored");
+    }
+    return (enum outcome)session_close(&session.connection, jobs_report(&job, err));
 }
 
 /* --- arguments --- */
 
 /* The bits of option_target.given, in the order of options_jobs. */
-enum { GIVEN_FOR = 1, GIVEN_ALL = 2, GIVEN_WAIT = 4 };
+enum { GIVEN_FOR = 1, GIVEN_ALL = 2, GIVEN_WAIT = 4, GIVEN_CANCEL = 8 };
 
 static const struct jobs_subcommand {
     const char *name;
     const char *usage;
+    const char *help;
     uint64_t allowed;
     uint64_t required;
-    bool is_read_only;
+    enum outcome (*read)(const struct invocation *invocation); /* NULL if it changes the record */
     enum job_action action;
 } subcommands[] = {
-    {"show", "NAME", .is_read_only = true},
-    {"run", "NAME [--wait TIME]", GIVEN_WAIT, .action = JOB_ACTION_RUN},
-    {"pause", "NAME|--all --for TIME [--wait TIME]", GIVEN_FOR | GIVEN_ALL | GIVEN_WAIT, GIVEN_FOR,
-     .action = JOB_ACTION_PAUSE},
-    {"resume", "NAME|--all [--wait TIME]", GIVEN_ALL | GIVEN_WAIT, .action = JOB_ACTION_RESUME},
-    {"forget", "NAME", .action = JOB_ACTION_FORGET},
+    {"list", "",
+     "List the jobs and what happens next. Exits with 1 if one has failed or is overdue. This is the "
+     "default.",
+     .read = list},
+    {"show", " NAME", "Show the next run or retry, the last failure and the last 30 results.", .read = show},
+    {"run", " NAME [--wait TIME]",
+     "Retry a service's failed run, follow a retry that is in progress, or else start an additional run. "
+     "Exits with 0 "
+     "only for a success.",
+     GIVEN_WAIT, .action = JOB_ACTION_RUN},
+    {"pause", " NAME|--all --for TIME [--cancel] [--wait TIME]",
+     "Suspend runs, retries and alerts, and return when no run is in progress. --all shortens no pause.",
+     GIVEN_FOR | GIVEN_ALL | GIVEN_WAIT | GIVEN_CANCEL, GIVEN_FOR, .action = JOB_ACTION_PAUSE},
+    {"resume", " NAME|--all [--wait TIME]",
+     "End the pause, after which the latest missed time runs. --all ends every pause, however long.",
+     GIVEN_ALL | GIVEN_WAIT, .action = JOB_ACTION_RESUME},
+    {"forget", " NAME", "Remove a retired job from lists and alerts, until it runs again.",
+     .action = JOB_ACTION_FORGET},
 };
+
+void jobs_write_help(struct buf *out)
+{
+    buf_add_str(out, STR("\nSubcommands:\n"));
+    for (size_t i = 0; i < ARRAY_LENGTH(subcommands); i++) {
+        buf_format(out, "  %s%s", subcommands[i].name, subcommands[i].usage);
+        help_write_wrapped(str_of(subcommands[i].help), out);
+    }
+}
 
 static int run_subcommand(const struct invocation *invocation, const struct jobs_subcommand *subcommand)
 {
     const struct jobs_options *options = invocation->command_options;
     uint64_t given = invocation->options[OPTIONS_COMMAND].given;
     if ((given & ~subcommand->allowed) != 0 || (subcommand->required & ~given) != 0 ||
-        invocation->n_args != (options->all ? 1 : 2)) {
+        invocation->n_args != (options->all || subcommand->read == list ? 1 : 2)) {
         struct error error;
-        (void)error_set(&error, EA_CONFIG, "usage: electctl jobs %s %s", subcommand->name, subcommand->usage);
+        (void)error_set(&error, EA_CONFIG, "usage: electctl jobs %s%s", subcommand->name, subcommand->usage);
         return command_fail(&error);
     }
-    if (subcommand->is_read_only) {
-        return (int)show(invocation, invocation->args[1]);
+    if (subcommand->read != NULL) {
+        return (int)subcommand->read(invocation);
     }
-    const struct jobs_order order = {
+    return (int)jobs_change(&(struct jobs_order){
         .invocation = invocation,
         .action = subcommand->action,
+        .is_for_all = options->all,
+        .cancels = options->cancel,
         .pause_us = options->pause_us,
         .deadline = (given & GIVEN_WAIT) != 0 ? mono_add_us(clock_mono(&clock_system), options->wait_us)
-                                              : MONO_NEVER};
-    return (int)(options->all ? jobs_change_all(&order) : jobs_change(&order, invocation->args[1]));
+                                              : MONO_NEVER});
 }
 
 int command_jobs(const struct invocation *invocation)
 {
     if (invocation->n_args == 0 && invocation->options[OPTIONS_COMMAND].given == 0) {
-        struct ctl_session session;
-        (void)session_open_jobs(&session, invocation);
-        return session_close(&session, list(&session));
+        return (int)list(invocation);
     }
     for (size_t i = 0; invocation->n_args > 0 && i < ARRAY_LENGTH(subcommands); i++) {
         if (strcmp(invocation->args[0], subcommands[i].name) == 0) {

@@ -6,6 +6,7 @@
 
 #include <jansson.h>
 
+#include "base/buf.h"
 #include "jobs/view.h"
 
 /*
@@ -21,9 +22,19 @@ void jobs_add_record(json_t *info, const struct job_record *record);
 #define JOBS_RESULT_BYTES (128 + JOB_ERROR_BYTES)
 const char *jobs_describe_attempt(const json_t *attempt, char out[JOBS_RESULT_BYTES]);
 
+/* Describes what happens next to a row of ListJobs, such as "retry in 25 s". Returns "" if that is unknown. */
+#define JOBS_NEXT_BYTES 100
+const char *jobs_describe_next(const json_t *job, char out[JOBS_NEXT_BYTES]);
+
+/* Whether a row of ListJobs states that its failed attempt will, or will not, be retried. */
+bool jobs_has_retry_status(const json_t *job);
+
 /* Whether a row of ListJobs is failed or overdue. */
 bool jobs_needs_attention(const json_t *job);
 
 /* These print an array of rows of ListJobs, and one row. */
 void jobs_print_list(const json_t *jobs);
 void jobs_print_details(const json_t *job);
+
+/* Appends the help for the subcommands. */
+void jobs_write_help(struct buf *out);

@@ -61,6 +61,37 @@ const char *jobs_describe_attempt(const json_t *attempt, char out[JOBS_RESULT_BY
     return out;
 }
 
+static bool is_exhausted(const json_t *job)
+{
+    return json_is_true(json_object_get(job, "attempts_exhausted"));
+}
+
+bool jobs_has_retry_status(const json_t *job)
+{
+    return is_exhausted(job) || object_text(job, "retry_at")[0] != '\0';
+}
+
+const char *jobs_describe_next(const json_t *job, char out[JOBS_NEXT_BYTES])
+{
+    bool is_retry = object_text(job, "retry_at")[0] != '\0';
+    struct wall at = object_time(job, is_retry ? "retry_at" : "next_at");
+    int64_t ahead_s = (at.us - clock_wall(&clock_system).us + 999999) / 1000000;
+    const char *paused_until = object_text(job, "paused_until");
+    char span[OUTPUT_DURATION_BYTES];
+    if (paused_until[0] != '\0') {
+        (void)snprintf(out, JOBS_NEXT_BYTES, "paused until %.*sZ", SECONDS_BYTES, paused_until);
+    } else if (object_text(job, "requested_at")[0] != '\0') {
+        (void)snprintf(out, JOBS_NEXT_BYTES, "run requested");
+    } else if (at.us == 0) {
+        (void)snprintf(out, JOBS_NEXT_BYTES, "%s", is_exhausted(job) ? "no attempts left" : "");
+    } else {
+        (void)snprintf(out, JOBS_NEXT_BYTES, "%s%s %s%s", is_exhausted(job) ? "no attempts left; " : "",
+                       is_retry ? "retry" : "run", ahead_s > 0 ? "in " : "due",
+                       ahead_s > 0 ? output_duration_ms(ahead_s * 1000, span) : "");
+    }
+    return out;
+}
+
 /* --- listing jobs --- */
 
 bool jobs_needs_attention(const json_t *job)
@@ -98,10 +129,11 @@ static void add_time(struct output_table *table, const char *at)
 
 void jobs_print_list(const json_t *jobs)
 {
-    static const char *const heads[] = {"KIND",         "JOB",    "STATE", "SCHEDULE",
-                                        "LAST SUCCESS", "DUE BY", "HOST",  "LAST ATTEMPT"};
+    static const char *const heads[] = {"KIND",   "JOB",  "STATE", "SCHEDULE",    "LAST SUCCESS",
+                                        "DUE BY", "HOST", "NEXT",  "LAST ATTEMPT"};
     struct output_table table = {.columns = sizeof heads / sizeof *heads};
     char text[JOBS_RESULT_BYTES];
+    char next[JOBS_NEXT_BYTES];
     size_t i;
     json_t *job;
     output_table_add_header(&table, heads);
@@ -116,6 +148,7 @@ void jobs_print_list(const json_t *jobs)
         add_time(&table, object_text(success, "at"));
         add_time(&table, object_text(job, "due_at"));
         add_cell(&table, object_text(object_text(attempt, "result")[0] != '\0' ? attempt : success, "host"));
+        add_cell(&table, jobs_describe_next(job, next));
         add_cell(&table, has_run(job) ? jobs_describe_attempt(attempt, text) : "never run");
     }
     output_table_print(&table, stdout);
@@ -166,6 +199,20 @@ static bool is_running_under(const json_t *attempt, const char *leader)
            (leader[n] == '\0' || leader[n] == '.' || n == JOB_HOST_BYTES - 1);
 }
 
+static void add_retry_row(struct output_table *table, const json_t *job)
+{
+    bool has_failed =
+        json_equal(json_object_get(job, "last_attempt"), json_object_get(job, "last_failure")) &&
+        object_text(json_object_get(job, "last_attempt"), "result")[0] != '\0';
+    if (jobs_has_retry_status(job)) {
+        add_time_row(table, "retry", job, "retry_at");
+        add_row(table, "retry", is_exhausted(job) ? "no attempts left" : "");
+    } else if (has_failed && object_text(job, "leader")[0] == '\0' &&
+               strcmp(object_text(job, "runner"), job_runner_name(JOB_RUNNER_COMMAND)) == 0) {
+        add_row(table, "retry", "only if electctl run is started again");
+    }
+}
+
 void jobs_print_details(const json_t *job)
 {
     struct output_table table = {.columns = 2};
@@ -183,6 +230,7 @@ void jobs_print_details(const json_t *job)
     add_row(&table, "schedule", object_text(job, "schedule"));
     add_time_row(&table, "paused until", job, "paused_until");
     add_time_row(&table, "requested", job, "requested_at");
+    add_retry_row(&table, job);
     add_time_row(&table, "next run", job, "next_at");
     add_time_row(&table, "due by", job, "due_at");
     if (!has_run(job)) {

@@ -3,39 +3,50 @@
 #include <poll.h>
 #include <stdarg.h>
 
-#include "base/mem.h"
-#include "core/names.h"
-
-#define TERM_MS          10000
-#define AGENT_WAIT_MS    5000
-#define CAMPAIGN_POLL_MS 200
-#define OWED_POLL_MS     25
-#define EVENT_POLL_MS    5
-#define OUTAGE_MAX_MS    120000
-#define RESIGN_ATTEMPTS  3
-
-/* Token rules can name this candidate. Replicas notice its change only in their periodic check. */
-#define FORGET_CANDIDATE "electctl/forget"
+#define OUTAGE_MAX_MS 120000
+/* The missed runs start when a hold-off ends, and a pause should precede them. */
+#define HOLD_OFF_POLL_MS 25
 
 /* --- messages --- */
 
-enum err jobs_session_fail(struct jobs_session *job, enum err err, const char *format, ...)
+static void add_name(struct buf *out, const struct ctl_job *job, void (*add)(struct buf *, const char *))
 {
+    if (job->session->names_kinds) {
+        add(out, job->kind);
+        add(out, "/");
+    }
+    add(out, job->name);
+}
+
+static void add_unescaped(struct buf *out, const char *text)
+{
+    buf_add_str(out, str_of(text));
+}
+
+enum err jobs_fail(struct ctl_job *job, enum err err, const char *format, ...)
+{
+    struct ctl_response *response = &job->session->connection.response;
     char reason[ELECTION_TEXT_BYTES];
     struct buf text = BUF_EMPTY;
     va_list arguments;
     va_start(arguments, format);
     (void)vsnprintf(reason, sizeof reason, format, arguments);
     va_end(arguments);
-    buf_format(&text, "cannot %s job \"%s\": %s", job->verb, job->name, reason);
-    response_fini(&job->session.response);
-    job->session.response =
-        (struct ctl_response){.result = err, .json = output_json_error(err, buf_str(&text))};
+    buf_format(&text, "cannot %s job \"", job->session->verb);
+    add_name(&text, job, add_unescaped);
+    buf_format(&text, "\": %s", reason);
+    response_fini(response);
+    *response = (struct ctl_response){.result = err, .json = output_json_error(err, buf_str(&text))};
     buf_fini(&text);
     return err;
 }
 
-void jobs_session_note(struct jobs_session *job, const char *format, ...)
+enum outcome jobs_report(const struct ctl_job *job, enum err err)
+{
+    return err == EA_OK ? OUTCOME_SUCCESS : session_fail_as(&job->session->connection, job->candidate);
+}
+
+void jobs_note(struct ctl_job *job, const char *format, ...)
 {
     if (format == job->last_note) {
         return;
@@ -47,251 +58,142 @@ void jobs_session_note(struct jobs_session *job, const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(note, sizeof note, format, arguments);
     va_end(arguments);
-    output_escape(&text, job->name);
-    buf_add_str(&text, STR(": "));
+    if (job->name != NULL) {
+        add_name(&text, job, output_escape);
+        buf_add_str(&text, STR(": "));
+    }
     output_escape(&text, note);
     (void)fprintf(stderr, "electctl: %.*s\n", STR_ARG(buf_str(&text)));
     buf_fini(&text);
 }
 
-/* --- the session and the record --- */
+void jobs_print_result(const struct ctl_job *job, const char *text, json_t *members)
+{
+    if (job->session->invocation.global->output == OUTPUT_JSON) {
+        json_t *out =
+            json_pack("{s:o,s:s}", "kind", output_json_string(str_of(job->kind)), "election", job->name);
+        (void)json_object_update(out, members);
+        output_json_new(out);
+    } else {
+        struct buf line = BUF_EMPTY;
+        add_name(&line, job, output_escape);
+        buf_add_str(&line, STR(" "));
+        output_escape(&line, text);
+        buf_add_str(&line, STR("\n"));
+        (void)command_print(&line, OUTCOME_SUCCESS);
+    }
+    (void)fflush(stdout); /* With --all, the next job can take a long time. */
+    json_decref(members);
+}
 
-void jobs_session_open(struct jobs_session *job, const struct invocation *invocation, const char *name,
+/* --- requests --- */
+
+void jobs_session_open(struct jobs_session *session, const struct invocation *invocation, const char *name,
                        enum direct_access access, struct mono deadline)
 {
-    *job = (struct jobs_session){.name = name,
-                                 .verb = invocation->args[0],
-                                 .deadline = deadline,
-                                 .failing_since = MONO_NEVER,
-                                 .invocation = *invocation,
-                                 .args = {(char *)name}};
-    job->invocation.args = job->args;
-    job->invocation.n_args = 1;
-    session_open_for(&job->session, &job->invocation, 0, access);
+    *session = (struct jobs_session){.verb = invocation->args[0],
+                                     .deadline = deadline,
+                                     .failing_since = MONO_NEVER,
+                                     .invocation = *invocation,
+                                     .args = {(char *)(name != NULL ? name : "electctl")}};
+    session->invocation.args = session->args;
+    session->invocation.n_args = 1;
+    session_open_for(&session->connection, &session->invocation, 0, access);
 }
 
-enum outcome jobs_session_close(struct jobs_session *job, enum err err)
+void jobs_session_sleep(struct jobs_session *session, int64_t ms)
 {
-    enum outcome outcome = err == EA_OK ? OUTCOME_SUCCESS : session_fail_as(&job->session, job->candidate);
-    return (enum outcome)session_close(&job->session, outcome);
-}
-
-enum err jobs_session_read(struct jobs_session *job)
-{
-    enum err err = session_submit(&job->session, (struct election_request){.op = OP_GET_CHECKPOINT});
-    if (err != EA_OK && err != EA_NOT_FOUND) {
-        return err;
-    }
-    return job_record_parse(str_of(response_text(&job->session.response, "value")), &job->record)
-               ? EA_OK
-               : jobs_session_fail(job, EA_NOT_FOUND, "no such job in kind \"%s\"", job->session.kind);
-}
-
-enum err jobs_session_write(struct jobs_session *job)
-{
-    char text[JOB_RECORD_BYTES];
-    job_record_format(&job->record, text);
-    enum err err =
-        session_submit(&job->session, (struct election_request){.op = OP_SET_CHECKPOINT,
-                                                                .candidate = str_of(job->candidate),
-                                                                .token = job->token,
-                                                                .checkpoint = str_of(text)});
-    return err == EA_HELD || err == EA_NOT_FOUND
-               ? jobs_session_fail(job, EA_HELD, "the lease ended before the write; retry")
-               : err;
-}
-
-/* --- waiting --- */
-
-bool jobs_session_tolerates(struct jobs_session *job, enum err err)
-{
-    const struct ctl_response *response = &job->session.response;
-    struct mono now = clock_mono(&clock_system);
-    if (err == EA_OK) {
-        job->failing_since = MONO_NEVER;
-        return true;
-    }
-    job->failing_since = mono_min(job->failing_since, now);
-    struct mono limit =
-        job->deadline.us != MONO_NEVER.us ? job->deadline : mono_add_ms(job->failing_since, OUTAGE_MAX_MS);
-    if (!err_retryable(err) || err == EA_STANDBY || !mono_before(now, limit)) {
-        return false;
-    }
-    const char *cause = response->err != EA_OK ? response->error.text : response_text(response, "message");
-    jobs_session_note(job, "retrying after an error: %s", cause[0] != '\0' ? cause : err_text(err));
-    return true;
-}
-
-void jobs_session_sleep(struct jobs_session *job, int64_t ms)
-{
-    if (job->session.direct != NULL) {
-        (void)direct_wait(job->session.direct, ms);
+    if (session->connection.direct != NULL) {
+        (void)direct_wait(session->connection.direct, ms);
     } else {
         (void)poll(NULL, 0, (int)ms);
     }
 }
 
-static void on_event(struct direct_observer *observer, const struct election_event *event)
+enum err jobs_submit(struct ctl_job *job, struct election_request request)
 {
-    struct jobs_session *job = CONTAINER_OF(observer, struct jobs_session, observer);
-    job->has_event = job->has_event || str_eq(event->election, str_of(job->name));
+    job->session->connection.kind = job->kind;
+    request.election = str_of(job->name);
+    return session_submit(&job->session->connection, request);
 }
 
-static void on_lagged(struct direct_observer *observer, struct str kind, struct str election)
+enum err jobs_read(struct ctl_job *job)
 {
-    CONTAINER_OF(observer, struct jobs_session, observer)->has_event = true;
+    enum err err = jobs_submit(job, (struct election_request){.op = OP_GET_CHECKPOINT});
+    if (err != EA_OK && err != EA_NOT_FOUND) {
+        return err;
+    }
+    return job_record_parse(str_of(response_text(&job->session->connection.response, "value")), &job->record)
+               ? EA_OK
+               : jobs_fail(job, EA_NOT_FOUND, "no such job in kind \"%s\"", job->kind);
 }
 
-int64_t jobs_campaign_interval_ms(const struct job_record *record, struct wall now)
+enum jobs_lease_state jobs_lease_state(const struct ctl_response *response)
 {
-    bool is_owed = record->next.us != 0 && record->next.us <= now.us;
-    return is_owed && record->runner == JOB_RUNNER_SERVICE ? OWED_POLL_MS : CAMPAIGN_POLL_MS;
+    struct str leader = str_of(response_text(response, "leader"));
+    if (leader.n == 0) {
+        return response_number(response, "blocked_for") > 0 ? JOBS_LEASE_BLOCKED : JOBS_LEASE_VACANT;
+    }
+    return str_starts(leader, STR(JOBS_CANDIDATE_PREFIX)) || str_eq(leader, STR(JOBS_FORGET_CANDIDATE))
+               ? JOBS_LEASE_OF_ELECTCTL
+               : JOBS_LEASE_OF_RUNNER;
 }
 
-/* A store has no queue of campaigns. Polling alone would miss the short gap between two consecutive runs. */
-static void wait_for_event(struct jobs_session *job)
+enum err jobs_read_progress(struct ctl_job *job, enum jobs_lease_state *lease)
 {
-    if (job->session.direct != NULL && job->observer.on_event == NULL) {
-        job->observer = (struct direct_observer){.on_event = on_event, .on_lagged = on_lagged};
-        direct_observe(job->session.direct, &job->observer);
-    }
-    int64_t ms = job->session.direct != NULL && job->failing_since.us == MONO_NEVER.us
-                     ? jobs_campaign_interval_ms(&job->record, clock_wall(&clock_system))
-                     : CAMPAIGN_POLL_MS;
-    struct mono until = mono_add_ms(clock_mono(&clock_system), ms);
-    while (!job->has_event && mono_before(clock_mono(&clock_system), until)) {
-        jobs_session_sleep(job, EVENT_POLL_MS);
-    }
-    job->has_event = false;
+    enum err err = jobs_submit(job, (struct election_request){.op = OP_INFO});
+    *lease = jobs_lease_state(&job->session->connection.response);
+    return err == EA_OK || err == EA_NOT_FOUND ? jobs_read(job) : err;
 }
 
-/* --- the lease --- */
+/* --- outages --- */
 
-void jobs_session_release(struct jobs_session *job)
+/* A campaign's error names a hold-off. Of the reads, only OP_INFO does. Keeps the previous response. */
+static bool is_in_hold_off(struct ctl_job *job)
 {
-    struct ctl_response previous = job->session.response;
-    const struct election_request resign = {
-        .op = OP_RESIGN, .candidate = str_of(job->candidate), .token = job->token};
-    job->session.response = (struct ctl_response){.json = NULL};
-    /* The lease would expire by itself, but only a resignation notifies the replicas. */
-    for (int i = 0; i < RESIGN_ATTEMPTS && err_retryable(session_submit(&job->session, resign)); i++) {
-        jobs_session_sleep(job, CAMPAIGN_POLL_MS);
+    struct ctl_response *response = &job->session->connection.response;
+    struct ctl_response previous = *response;
+    if (strstr(response_text(response, "message"), "hold-off") != NULL) {
+        return true;
     }
-    response_fini(&job->session.response);
-    job->session.response = previous;
+    *response = (struct ctl_response){.json = NULL};
+    (void)jobs_submit(job, (struct election_request){.op = OP_INFO});
+    bool is_blocked = election_block_parse(str_of(response_text(response, "blocked"))) == BLOCK_HOLD_OFF;
+    response_fini(response);
+    *response = previous;
+    return is_blocked;
 }
 
-/* Returns EA_OK to campaign again after a lost campaign. */
-static enum err on_lost_campaign(struct jobs_session *job, bool waits)
+bool jobs_tolerates(struct ctl_job *job, enum err err)
 {
-    const struct ctl_response *response = &job->session.response;
-    const char *leader = response_text(response, "leader");
-    char block[BLOCK_TEXT_BYTES];
-    char reason[ELECTION_TEXT_BYTES];
-    if (leader[0] == '\0') {
-        (void)snprintf(reason, sizeof reason, "its lease is not available (%s)",
-                       describe_block(response, block)[0] != '\0' ? block : "see electctl elect info");
-    } else if (str_starts(str_of(leader), STR(JOBS_CANDIDATE_PREFIX)) ||
-               strcmp(leader, FORGET_CANDIDATE) == 0) {
-        (void)snprintf(reason, sizeof reason, "another electctl command holds its lease");
-    } else {
-        (void)snprintf(reason, sizeof reason, "it is running on \"%s\"", leader);
+    struct jobs_session *session = job->session;
+    const struct ctl_response *response = &session->connection.response;
+    struct mono now = clock_mono(&clock_system);
+    if (err == EA_OK) {
+        session->failing_since = MONO_NEVER;
+        return true;
     }
-    if (!waits || election_block_parse(str_of(response_text(response, "blocked"))) == BLOCK_STANDBY) {
-        return jobs_session_fail(job, EA_HELD, "%s; retry later", reason);
+    if (!err_retryable(err) || err == EA_STANDBY || !mono_before(now, session->deadline)) {
+        return false;
     }
-    if (!mono_before(clock_mono(&clock_system), job->deadline)) {
-        return jobs_session_fail(job, EA_HELD, "%s, and --wait has expired; nothing was changed", reason);
+    bool is_news = session->failing_since.us == MONO_NEVER.us;
+    bool was_in_hold_off = session->is_in_hold_off;
+    session->is_in_hold_off = err == EA_UNAVAILABLE && is_in_hold_off(job);
+    session->failing_since = session->is_in_hold_off ? now : mono_min(session->failing_since, now);
+    if (session->deadline.us == MONO_NEVER.us &&
+        mono_sub(now, session->failing_since) / 1000 >= OUTAGE_MAX_MS) {
+        return false;
     }
-    jobs_session_note(job, "waiting, because %s", reason);
-    return EA_OK;
+    const char *cause = response->err != EA_OK ? response->error.text : response_text(response, "message");
+    if (session->is_in_hold_off && (is_news || !was_in_hold_off)) {
+        jobs_note(job, "waiting for the end of the store's hold-off");
+    } else if (is_news) {
+        jobs_note(job, "retrying after an error: %s", cause[0] != '\0' ? cause : err_text(err));
+    }
+    return true;
 }
 
-/* Campaigns under a new name until it is elected. Sets *has_waited unless the first campaign wins. */
-static enum err campaign(struct jobs_session *job, bool waits, bool *has_waited)
+int64_t jobs_retry_delay_ms(const struct jobs_session *session)
 {
-    struct ctl_session *session = &job->session;
-    struct rng rng;
-    rng_seed_system(&rng);
-    (void)snprintf(job->candidate, sizeof job->candidate, JOBS_CANDIDATE_PREFIX "%08x",
-                   (unsigned)rng_next(&rng));
-    if (strcmp(job->verb, "forget") == 0) {
-        (void)snprintf(job->candidate, sizeof job->candidate, FORGET_CANDIDATE);
-    }
-    /* The hosts of a failing command wait for the lease in turn, so go first. A command is never preempted. */
-    bool goes_first = waits && job->record.runner == JOB_RUNNER_COMMAND;
-    const struct election_request request = {.op = OP_CAMPAIGN,
-                                             .candidate = str_of(job->candidate),
-                                             .term_ms = TERM_MS,
-                                             .priority = goes_first ? 0 : PRIORITY_MAX};
-    session->fields.wait_ms = 0;
-    for (*has_waited = false;; *has_waited = true) {
-        struct mono sent = clock_mono(&clock_system);
-        enum err err = session_submit(session, request);
-        if (err == EA_OK && response_flag(&session->response, "elected")) {
-            return str_to_u64(str_of(response_text(&session->response, "token")), &job->token)
-                       ? EA_OK
-                       : jobs_session_fail(job, EA_PROTOCOL, "the response has no fencing token");
-        }
-        if (err == EA_BAD_METHOD) {
-            return jobs_session_fail(job, err,
-                                     "the address is read-only, like that of a monitor; use --store");
-        }
-        if (err == EA_OK) {
-            err = on_lost_campaign(job, waits);
-        }
-        if (!waits || !jobs_session_tolerates(job, err)) {
-            return err;
-        }
-        if (mono_before(clock_mono(&clock_system), mono_add_ms(sent, CAMPAIGN_POLL_MS))) {
-            wait_for_event(job);
-        }
-        int64_t left_ms = mono_sub(job->deadline, clock_mono(&clock_system)) / 1000;
-        session->fields.wait_ms = left_ms < 0 ? 0 : left_ms < AGENT_WAIT_MS ? left_ms : AGENT_WAIT_MS;
-    }
-}
-
-/*
- * Leaves the lease vacant, for a replica that is still running the job after an outage. Returns false if a read
- * fails meanwhile, because the replica may then have had no chance to take it.
- */
-static bool yield_to_runner(struct jobs_session *job)
-{
-    struct mono until = mono_add_ms(clock_mono(&clock_system), JOBS_RECLAIM_MS);
-    bool is_reachable = true;
-    jobs_session_note(job,
-                      "waiting, because the attempt on \"%s\" has lost its lease but may still be running",
-                      job->record.attempt.host);
-    while (mono_before(clock_mono(&clock_system), until)) {
-        jobs_session_sleep(job, CAMPAIGN_POLL_MS);
-        is_reachable = jobs_session_read(job) == EA_OK && is_reachable;
-    }
-    return is_reachable;
-}
-
-enum err jobs_session_acquire(struct jobs_session *job, bool waits)
-{
-    const struct job_attempt *attempt = &job->record.attempt;
-    int64_t abandoned_us = -1; /* the start of an attempt whose runner has had time to return */
-    for (;;) {
-        bool has_waited;
-        enum err err = campaign(job, waits, &has_waited);
-        if (err != EA_OK) {
-            return err;
-        }
-        err = jobs_session_read(job);
-        int64_t started_us = attempt->started.us;
-        /* Only a service continues a run after its lease has ended. */
-        bool may_be_running = attempt->result == JOB_RESULT_RUNNING &&
-                              job->record.runner == JOB_RUNNER_SERVICE &&
-                              (started_us != abandoned_us || has_waited);
-        if (err == EA_OK && !may_be_running) {
-            return EA_OK;
-        }
-        jobs_session_release(job);
-        if (err != EA_OK) {
-            return err;
-        }
-        abandoned_us = yield_to_runner(job) ? started_us : -1;
-    }
+    return session->is_in_hold_off ? HOLD_OFF_POLL_MS : JOBS_POLL_MS;
 }

@@ -16,7 +16,7 @@ enum text_style { STYLE_PLAIN, STYLE_HEAD, STYLE_GOOD, STYLE_BAD, STYLE_FAINT };
 /* Whether `file` is a terminal that supports color, and NO_COLOR is not set. */
 bool output_has_color(FILE *file);
 
-#define OUTPUT_COLUMNS_MAX 8
+#define OUTPUT_COLUMNS_MAX 9
 
 /* To create an empty table, zero the struct and set `columns`. */
 struct output_table {

@@ -59,11 +59,10 @@ static void read_jobs(struct ctl_session *session, struct str page_token)
     buf_fini(&path);
 }
 
-enum err session_open_jobs(struct ctl_session *session, const struct invocation *invocation)
+enum err session_list_jobs(struct ctl_session *session)
 {
     json_t *jobs = json_array();
     char *token = mem_text(STR(""));
-    session_open_for(session, invocation, 0, DIRECT_READ_ALL);
     do {
         read_jobs(session, str_of(token));
         const char *next = response_text(&session->response, "next_page_token");

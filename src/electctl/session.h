@@ -31,10 +31,10 @@ void session_open_for(struct ctl_session *session, const struct invocation *invo
 void session_open_read_only(struct ctl_session *session, const struct invocation *invocation);
 
 /*
- * Opens a session and lists all jobs. On success, session->response.json is {"jobs": [...]}, as in ListJobs.
- * Prints nothing.
+ * Lists all jobs, which needs DIRECT_READ_ALL or DIRECT_CHANGE_ALL. On success, session->response.json is
+ * {"jobs": [...]}, as in ListJobs. Prints nothing.
  */
-enum err session_open_jobs(struct ctl_session *session, const struct invocation *invocation);
+enum err session_list_jobs(struct ctl_session *session);
 
 /*
  * Explains why no leader can be elected, from the response's `blocked` and `blocked_for` fields. Returns an

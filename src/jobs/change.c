@@ -41,6 +41,7 @@ static void request_run(struct job_record *record, struct wall now)
     }
     if (job_result_is_failure(final_result(attempt))) {
         attempt->number = 0;
+        record->retry = (struct job_retry){.max_attempts = 0};
         record->requested = attempt->period;
         return;
     }
@@ -55,6 +56,7 @@ static void forget(struct job_record *record)
     /* A period that has failed can now be retried, and gets its letter then. */
     archive_attempt(record, record->attempt.result == JOB_RESULT_SUCCEEDED);
     record->attempt = (struct job_attempt){.result = JOB_RESULT_NONE};
+    record->retry = (struct job_retry){.max_attempts = 0};
     record->requested.us = 0;
     record->forgotten = true;
 }
@@ -113,4 +115,27 @@ struct job_attempt job_requested_attempt(const struct job_record *request, const
         return current->last_failure;
     }
     return serves(attempt, request) ? *attempt : found;
+}
+
+bool job_is_running_retry(const struct job_record *record)
+{
+    return record->attempt.result == JOB_RESULT_RUNNING && job_is_retry(record);
+}
+
+struct job_attempt job_served_meanwhile(const struct job_record *first, const struct job_record *current)
+{
+    const struct job_attempt none = {.result = JOB_RESULT_NONE};
+    struct job_record request = *first;
+    if (!job_has_request(first)) {
+        request.requested = first->attempt.period;
+        if (job_is_running_retry(first)) {
+            request.attempt.started.us = 0; /* so that this attempt counts too */
+        } else if (first->attempt.result == JOB_RESULT_RUNNING
+                       ? current->last_failure.period.us != first->attempt.period.us
+                       : !job_result_is_failure(first->attempt.result)) {
+            return none;
+        }
+    }
+    struct job_attempt found = job_requested_attempt(&request, current);
+    return final_result(&found) == JOB_RESULT_LOST ? none : found;
 }

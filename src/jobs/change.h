@@ -29,3 +29,12 @@ enum job_change job_apply(struct job_record *record, enum job_action action, int
  * record that JOB_ACTION_RUN produced, and `current` is a later one.
  */
 struct job_attempt job_requested_attempt(const struct job_record *request, const struct job_record *current);
+
+bool job_is_running_retry(const struct job_record *record);
+
+/*
+ * Returns an attempt that has ended while `electctl jobs run` waited for the lease, and makes its request
+ * unnecessary: a retry of the time that had failed, or the run that was already requested. Otherwise returns one
+ * with JOB_RESULT_NONE. `first` is the record that the command read first.
+ */
+struct job_attempt job_served_meanwhile(const struct job_record *first, const struct job_record *current);

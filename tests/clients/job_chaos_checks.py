@@ -49,6 +49,7 @@ class Write:
     job: str
     fields: dict
     accepted: bool
+    cancels: bool = False  # the request was the handover of `pause --cancel` instead
 
     @property
     def attempt(self):
@@ -60,6 +61,8 @@ class History:
     runs: list = dataclasses.field(default_factory=list)
     faults: list = dataclasses.field(default_factory=list)
     writes: list = dataclasses.field(default_factory=list)
+    cancellations: list = dataclasses.field(default_factory=list)
+    outputs: list = dataclasses.field(default_factory=list)  # of the commands
 
 
 def seconds(timestamp):
@@ -85,7 +88,8 @@ def may_repeat(history, run, repeat, stalled):
            and write.sent < repeat.started - HARMLESS_S for write in history.writes):
         return False
     has_died = not run.process.could_store and run.process.ended < repeat.started
-    could_notice = run.obeys and has_fault((*ISOLATING, "outage"), run.ended)
+    was_canceled = any(one.job == run.job and run.started - HARMLESS_S < one.sent < run.ended for one in history.cancellations)
+    could_notice = run.obeys and (was_canceled or has_fault((*ISOLATING, "outage"), run.ended))
     return has_died or could_notice or has_fault(ISOLATING, repeat.started) or stalled(run.started, repeat.started) > HARMLESS_S
 
 
@@ -109,11 +113,31 @@ def may_be_blocked(history, job, attempt, holder, processes, max_runs):
 
 
 def runs_during_a_pause(history):
+    """A later command replaces the pause."""
     accepted = [write for write in history.writes if write.accepted]
-    for pause, write in itertools.product([one for one in accepted if one.writer == "electctl"], accepted):
-        if write.job == pause.job and write.attempt.get("result") == "running":
-            if pause.sent < seconds(write.attempt["started_at"]) < seconds(pause.fields.get("paused_until")):
+    commands = [write for write in history.writes if write.writer == "electctl"]
+    for write in accepted:
+        if write.writer != "electctl" and write.attempt.get("result") == "running":
+            started = seconds(write.attempt["started_at"])
+            last = max((one for one in commands if one.job == write.job and one.sent < started), key=lambda one: one.sent, default=None)
+            if last and last.accepted and started < seconds(last.fields.get("paused_until")):
                 yield f"started during a pause: {write.job} on {write.attempt['host']} at {write.attempt['started_at']}"
+
+
+def runs_after_a_cancellation(history, stalled):
+    """The next write to the record must be the pause, unless an outage or the machine has kept the command from it."""
+    for one in history.cancellations:
+        write = min((each for each in history.writes if each.job == one.job and each.accepted and each.sent > one.sent),
+                    key=lambda each: each.sent, default=None)
+        if write and write.writer != "electctl" and write.attempt.get("result") == "running" and stalled(one.sent, write.sent) <= HARMLESS_S:
+            if not any(fault.name == "outage" and fault.began < write.sent and fault.ended > one.sent for fault in history.faults):
+                yield f"started after a cancellation: {write.job} on {write.attempt['host']} at {write.attempt['started_at']}"
+
+
+def doubled_retries(history):
+    for output in history.outputs:
+        if "following the retry" in output and "starting an additional run" in output:
+            yield f"a retry by hand has added a run: {output}"
 
 
 def false_successes(history):
@@ -125,4 +149,5 @@ def false_successes(history):
 
 def violations(history, stalled):
     """The round itself checks that each job runs again, because it must wait for that."""
-    return list(dict.fromkeys([*repeated_runs(history, stalled), *runs_during_a_pause(history), *false_successes(history)]))
+    return list(dict.fromkeys([*repeated_runs(history, stalled), *runs_during_a_pause(history), *runs_after_a_cancellation(history, stalled),
+                               *doubled_retries(history), *false_successes(history)]))

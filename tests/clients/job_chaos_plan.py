@@ -6,7 +6,7 @@ TERM_S = 3
 VARIANTS = ("python", "asyncio", "typescript", "go", "java")
 # Each name is a method of job_chaos_round.Round, and has a weight.
 FAULTS = {"partition": 4, "freeze": 3, "outage": 4, "kill": 1, "terminate": 1}
-COMMANDS = {"pause": 1}
+COMMANDS = {"pause": 2, "cancel": 3, "cancel_all": 1, "resume": 1, "retry": 3}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -36,7 +36,7 @@ def pick(rng, weights):
 
 
 class Plan:
-    """Each episode is the time of a job, and then one fault or two in a row. A command can run beside them."""
+    """Each episode is the time of a job, and then one fault or two in a row. Commands can run beside them."""
 
     def __init__(self, seed, episodes=2, variants=VARIANTS):
         rng = random.Random(seed)
@@ -56,9 +56,10 @@ class Plan:
                 seconds = rng.uniform(0.1, 0.4) if is_short else TERM_S + rng.uniform(0.5, 4)
                 self.faults.append(Step(round(at, 2), name, round(seconds, 2), rng.getrandbits(32)))
                 at += seconds + rng.choice([0, 0.5, 2])
-            if rng.random() < 0.4:
+            for _ in range(rng.choice([0, 1, 1, 2])):
                 self.commands.append(Step(round(rng.uniform(start, at), 2), pick(rng, COMMANDS), rng.randint(2, 4), rng.getrandbits(32)))
             start = int(at) + 3
+        self.commands.sort(key=lambda step: step.at)
 
     def behavior(self, job, number):
         """Returns what the function does when the job starts for this time, counted over all replicas."""

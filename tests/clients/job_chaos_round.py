@@ -22,7 +22,7 @@ from job_chaos_plan import TERM_S
 from job_scenario import job_of, lease, stored, timestamp
 
 SETTLE_S = 2.5  # a replica that returns has campaigned several times by then
-RECOVERY_S = 45  # a term, the hold-off, the delay of a takeover and two retries, with a wide margin
+RECOVERY_S = 60  # a term, the hold-off or a cancellation, the delay of a takeover and two retries, with a wide margin
 KILL_AFTER_S = 2  # SIGTERM is followed by SIGKILL, as under a process manager
 LONG_BACKOFF_ATTEMPT = 3  # the next attempt is 25 s away
 MAX_LATENESS_S = 12 * 3600
@@ -53,7 +53,10 @@ class Link(fault_proxy.FaultProxy):
         if exchange.command != "PUT":
             return fault_proxy.forward(exchange)
         sent, (status, body) = time.time(), exchange.fetch(abort_on_close=False)
-        self.on_write(Write(sent, self.client, job_of(exchange), json.loads(json.loads(exchange.body)["value"])["job"], status == 200))
+        if value := json.loads(exchange.body).get("value"):  # otherwise it is a handover
+            self.on_write(Write(sent, self.client, job_of(exchange), json.loads(value)["job"], status == 200))
+        elif status == 200:
+            self.on_write(Write(sent, self.client, job_of(exchange), {}, True, cancels=True))
         exchange.respond(status, body)
 
 
@@ -174,6 +177,9 @@ class Round:
             self.note(f"{event['event']} {run}")
 
     def on_write(self, write):
+        if write.cancels:
+            self.history.cancellations.append(write)
+            return self.note(f"electctl cancels {write.job}")
         self.history.writes.append(write)
         attempt = " ".join(str(write.attempt.get(member, "-")) for member in ("result", "period", "number", "host"))
         self.note(f"{write.writer} {'stores' if write.accepted else 'fails to store'} {write.job}: {attempt}, paused until {write.fields.get('paused_until')}")
@@ -285,6 +291,29 @@ class Round:
         self.note(f"COMMAND {' '.join(words)}")
         program = Program().run(BUILD / "electctl", f"--host={self.links['electctl'].url}", *words)
         self.note(f"electctl exits with {program.ended(60)}: {program.log}")
+        self.history.outputs.append(program.output)
+
+    def job_for(self, rng):
+        """Prefers a job that is running."""
+        running = [job for replica in list(self.replicas.values()) for job in list(replica.current)]
+        return rng.choice(sorted(running) if running and rng.random() < 0.7 else sorted(self.jobs))
 
     def pause(self, step, rng):
-        self.electctl("jobs", "pause", rng.choice(self.plan.jobs).name, f"--for={step.seconds}s", "--wait=3s")
+        self.electctl("jobs", "pause", self.job_for(rng), f"--for={step.seconds}s", "--wait=3s")
+
+    def cancel(self, step, rng, *which):
+        self.electctl("jobs", "pause", *(which or [self.job_for(rng)]), f"--for={step.seconds}s", "--cancel", "--wait=3s")
+
+    def cancel_all(self, step, rng):
+        self.cancel(step, rng, "--all")
+
+    def resume(self, step, rng):
+        self.electctl("jobs", "resume", "--all", "--wait=3s")
+
+    def retry(self, step, rng):
+        """Two operators at once."""
+        job = self.job_for(rng)
+        other = threading.Thread(target=self.electctl, args=["jobs", "run", job, "--wait=3s"])
+        other.start()
+        self.electctl("jobs", "run", job, "--wait=3s")
+        other.join()

@@ -25,11 +25,17 @@ def installed_variants():
             yield variant
 
 
+def is_short(plan):
+    """A cancellation stops its job for 17 s, which only `make job-chaos` waits for."""
+    cancels = any(step.name.startswith("cancel") for step in plan.commands)
+    return plan.store == "memory" and 4 < plan.faults[-1].at + plan.faults[-1].seconds < 7 and len(plan.commands) < 2 and not cancels
+
+
 @pytest.mark.timed
 def test_a_random_round_keeps_the_guarantees(tmp_path):
     variants = list(installed_variants())
     plans = (Plan(seed, episodes=1, variants=variants) for seed in range(SEED, SEED + 1000))
-    one = Round(next(plan for plan in plans if plan.store == "memory" and 4 < plan.faults[-1].at + plan.faults[-1].seconds < 7), tmp_path)
+    one = Round(next(filter(is_short, plans)), tmp_path)
     assert not one.run(), one.report()
     assert one.history.runs and one.history.faults
 
@@ -91,6 +97,28 @@ def test_only_hung_functions_allow_a_job_to_stop(job, result, holder, processes,
 def test_a_start_during_a_pause_is_found(started, is_allowed):
     pause = Write(101, "electctl", "job", {"paused_until": timestamp(105)}, True)
     assert (checks.violations(History(writes=[pause, write("running", started)]), lambda *_: 0) == []) == is_allowed
+
+
+def test_a_resumed_job_may_start():
+    pause, resume = (Write(sent, "electctl", "job", {"paused_until": timestamp(until)}, True) for sent, until in ((101, 105), (102, 102)))
+    assert checks.violations(History(writes=[pause, resume, write("running", 103)]), lambda *_: 0) == []
+
+
+@pytest.mark.parametrize("writes, faults, is_allowed", [
+    ([], [], False),
+    ([Write(102, "electctl", "job", {"paused_until": timestamp(105)}, True)], [], True),
+    ([Write(102, "electctl", "job", {}, False)], [], False),
+    ([], [Fault("outage", None, 101, 105)], True),
+    ([], [Fault("partition", A, 101, 105)], False),
+])
+def test_a_start_after_a_cancellation_is_found(writes, faults, is_allowed):
+    history = History([], faults, [*writes, write("running", 110)], [Write(101, "electctl", "job", {}, True, cancels=True)])
+    assert (checks.violations(history, lambda *_: 0) == []) == is_allowed
+
+
+@pytest.mark.parametrize("output, is_allowed", [("starting an additional run", True), ("following the retry\nstarting an additional run", False)])
+def test_a_run_that_is_added_to_a_retry_is_found(output, is_allowed):
+    assert (checks.violations(History(outputs=[output]), lambda *_: 0) == []) == is_allowed
 
 
 @pytest.mark.parametrize("completed", [False, True])

@@ -1,17 +1,23 @@
 """electctl jobs run, pause, resume and show on every store. The test acts as the service's replica; tests/clients uses real ones."""
 import json
 import os
+import re
+import shlex
+import signal
+import subprocess
 import time
+import urllib.parse
 
 import pytest
+import yaml
 
 from harness import clock as clocks
-from harness.alerts import Recording
+from harness.alerts import RULES, Recording
 from harness.electctl import NO, WRONG_USE, YES, Electctl
 from harness.events import Events
 from harness.pairs import LONG, eventually, postgres_for
 from harness.postgres import PgBouncer
-from harness.previous import RELEASE_0_3, released, released_file
+from harness.previous import RELEASE_0_3, RELEASE_0_4, released, released_file
 from harness.program import BUILD, NotYet, Program, wait_for
 from harness.redis_setup import all_count, servers  # noqa: F401
 from harness.rest_calls import campaign, leader_of, resign
@@ -35,8 +41,8 @@ def attempt(result, period=PAST, **members):
 class Site:
     """The replica's agent, and the operator's ways to reach its store: another agent, and the URL."""
 
-    def __init__(self, request, agent, other, url=None):
-        self.request, self.agent = request, agent
+    def __init__(self, request, agent, other, url=None, database=None):
+        self.request, self.agent, self.database = request, agent, database
         self.targets = [("--host", other.url)] + ([("--store", url)] if url else [])
 
     def run(self, *words):
@@ -53,8 +59,8 @@ class Site:
     def stored(self, name="job"):
         return json.loads(self.agent.json("GET", f"/elections/default/{name}/checkpoint")[1]["value"])["job"]
 
-    def write(self, name="job", keeps_lease=False, **members):
-        wait_for(lambda: campaign(self.agent, name, "web-1", LONG)[1].get("elected"), "the replica's lease")
+    def write(self, name="job", keeps_lease=False, term=LONG, **members):
+        wait_for(lambda: campaign(self.agent, name, "web-1", term)[1].get("elected"), "the replica's lease")
         record = {"job": {"schedule": "0 2 * * *", "due_at": FUTURE, "runner": "service", **members}}
         path = name if "/" in name else f"default/{name}"
         assert self.agent.json("PUT", f"/elections/{path}/checkpoint", {"leader": "web-1", "value": json.dumps(record)})[0] == 200
@@ -66,14 +72,14 @@ def site(request, agents):
     if request.param == "embedded":
         agent = agents(EMBEDDED_PATH=":memory:").start()
         return Site(request, agent, agent)
-    nodes = []
+    nodes, database = [], None
     if request.param == "redis":
         url = request.getfixturevalue("redis").url
     elif request.param == "quorum":
         nodes = request.getfixturevalue("servers")(3)
         url = ",".join(node.url for node in nodes)
     else:
-        server = postgres_for(request)
+        server = database = postgres_for(request)
         if request.param == "pgbouncer":
             server = PgBouncer(server)
             request.addfinalizer(server.stop)
@@ -84,7 +90,7 @@ def site(request, agents):
         request.addfinalizer(agent.stop)
         if nodes:
             all_count(agent, nodes)
-    return Site(request, *pair, url)
+    return Site(request, *pair, url, database)
 
 
 def printed(command, text, wait=wait_for):
@@ -171,8 +177,146 @@ def test_all_pauses_the_idle_jobs_of_one_kind_first(site):
     site.write("busy")
     assert pause.ended() == NO and "upgrade" in pause.output
     assert [row["state"] for row in site.agent.json("GET", "/jobs")[1]["jobs"]] == ["paused", "paused", "ok", "ok"]
-    assert site.run("jobs", "resume", "--all") == (YES, "busy is resumed\nidle is resumed\nold is not paused\n", "")
+    code, out, err = site.run("jobs", "resume", "--all")
+    assert (code, out) == (YES, "busy is resumed\nidle is resumed\nold is not paused\n") and 'other kinds: "other" (1)' in err
     assert site.run("jobs", "resume", "--all", "--kind=typo")[0] == NO
+
+
+def test_all_covers_every_kind_on_one_connection_and_shortens_no_pause(site, request):
+    def connections():
+        return int(re.search(r"total_connections_received:(\d+)", str(request.getfixturevalue("redis").call("INFO", "stats")))[1])
+
+    names = ["billing/invoices", *(f"job-{n}" for n in range(20))]
+    for name in names:
+        site.write(name)
+    site.write("purge", paused_until=FUTURE)
+    wait_for(lambda: site.run("jobs", "-o", "json")[1].count('"election"') == len(names) + 1, "the list")
+    is_counted = request.node.callspec.params["site"] == "redis"
+    before = is_counted and connections()
+    code, out, err = site.run("jobs", "pause", "--all", "--kind=*", "--for=1h")
+    assert not is_counted or connections() - before < len(names) / 2
+    assert code == YES and out.count(" is paused until ") == len(names) + 1 and out.startswith("billing/invoices is paused")
+    assert "default/purge: keeping its longer pause" in err and site.stored("purge")["paused_until"] == FUTURE
+    assert "paused until 20" in site.run("jobs", "list", "--kind=billing")[1]
+
+
+@on_one_agent
+def test_all_waits_for_the_running_jobs_at_once(site):
+    for name in "a", "b":
+        site.write(name, keeps_lease=True, attempt=attempt("running"))
+    pause = site.start("jobs", "pause", "--all", "--for=1h")
+    printed(pause, "b: waiting")
+    site.write("b")
+    printed(pause, "b is paused")
+    pause.signal(signal.SIGINT)
+    assert pause.ended() == -signal.SIGINT and "interrupted; the pause is stored for 1 of 2 jobs" in pause.output
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@on_one_agent
+def test_an_interrupted_pause_reports_whether_it_is_stored(site, number):
+    site.write(keeps_lease=True, attempt=attempt("running"))
+    for options, waiting, state in ([], "not paused yet", "not stored"), (["--cancel"], "waiting for the canceled run", "stored"):
+        pause = site.start("jobs", "pause", "job", "--for=1h", *options)
+        printed(pause, waiting)
+        pause.signal(number)
+        assert pause.ended() == -number and f"interrupted; the pause is {state}" in pause.output
+        assert ("paused_until" in site.stored()) == (state == "stored")
+
+
+def test_cancel_stores_the_pause_and_leaves_no_vacancy_before_the_old_deadline(site):
+    for target in site.targets:
+        name = target[0].lstrip("-")
+        site.write(name, keeps_lease=True, attempt=attempt("running"))
+        pause = site.start("jobs", "pause", name, "--for=1h", "--cancel", "--wait=0", target=target)
+        assert pause.ended() == NO and "the pause is stored, but --wait has expired" in pause.output
+        assert site.agent.json("PATCH", f"/election/default/{name}", {"leader": "web-1", "term": LONG})[0] == 409
+        lease = campaign(site.agent, name, "web-2", LONG)[1]
+        assert lease["leader"].startswith("electctl/jobs.") and int(lease["expires_in"]) > 10000 and site.stored(name)["paused_until"]
+
+
+@pytest.mark.parametrize("runner", [0, -1], ids=["host", "store"])
+def test_cancel_stops_a_command_and_no_other_host_retries_it(site, runner):
+    def run(name, *words):
+        return site.start("run", name, NOON, "-v", *words, target=site.targets[runner])
+
+    for target in site.targets:
+        name = target[0].lstrip("-")
+        first = run(name, "--", "sh", "-c", "echo started-$0; exec sleep 600", "work")
+        printed(first, "started-work")
+        second = run(name, *WORK)
+        printed(second, "leads")
+        assert site.start("jobs", "pause", name, "--for=1h", "--cancel", target=target).ended() == YES
+        # An agent rejects the host's renewal, after which it stores no result.
+        assert first.ended() == 75 and site.stored(name)["attempt"]["result"] == ("aborted" if "--store" in site.targets[runner] else "running")
+        printed(second, "the job is paused")
+        assert read("work") == ""
+
+
+@on_one_agent
+def test_a_name_from_another_kind_is_suggested_in_a_form_that_can_be_pasted(site):
+    site.write("billing/it's%20$HOME")
+    for name in "it's $HOME", "billing/it's $HOME":
+        code, _, err = site.run("jobs", "show", name)
+        assert code == NO and site.run("jobs", "show", *shlex.split(re.search(r"did you mean (.*)\?", err)[1]))[0] == YES
+
+
+@thorough
+@on_one_agent
+def test_the_command_in_an_alert_can_be_pasted(site, tmp_path):
+    rules = [rule for group in yaml.safe_load(RULES.read_text())["groups"] for rule in group["rules"]
+             if re.search(r"`electctl (jobs show|elect info)", rule.get("annotations", {}).get("action", ""))]
+    names = ["invoices", "-it's $(exit) *"]
+    for name in names:
+        site.write(f"billing/{urllib.parse.quote(name)}")
+    series = [{"series": f'fires{{kind="billing",election="{name}"}}', "values": "1"} for name in names]
+    alerts = [{"alert": "Any", "expr": "fires", "labels": {"rule": rule["alert"]}, "annotations": rule["annotations"]} for rule in rules]
+    (tmp_path / "rules.json").write_text(json.dumps({"groups": [{"name": "all", "rules": alerts}]}))
+    (tmp_path / "test.json").write_text(json.dumps({"rule_files": ["rules.json"], "tests": [
+        {"interval": "1m", "input_series": series, "alert_rule_test": [{"eval_time": "0m", "alertname": "Any"}]}]}))
+    # promtool prints the alerts that it did not expect.
+    report = subprocess.run(["promtool", "test", "rules", "test.json"], cwd=tmp_path, capture_output=True, text=True, timeout=240, check=False).stderr
+    commands = [json.loads(f'"{text}"') for text in re.findall(r"`(electctl [^`]*)`", report)]
+    assert len(rules) == 5 and len(commands) == len(rules) * len(names), report
+    for command in commands:
+        done = subprocess.run(["sh", "-c", f"{BUILD}/{command}"], env={"ELECTCTL_HOST": site.agent.url}, capture_output=True, text=True, timeout=60, check=False)
+        assert "0 2 * * *" in done.stdout, (command, done)
+
+
+def test_help_explains_each_subcommand():
+    text = Electctl().run("help", "jobs", host="none")[1]
+    assert re.findall(r"^  ([a-z]+)\b.*\n {6}[A-Z]", text, re.M) == ["list", "show", "run", "pause", "resume", "forget"]
+
+
+@pytest.mark.timed
+@thorough
+@pytest.mark.parametrize("site", ["postgres", "pgbouncer"], indirect=True)
+def test_commands_wait_out_a_crash_and_its_hold_off(site):
+    names = [target[0].lstrip("-") for target in site.targets]
+    for name in *names, "other/job":
+        site.write(name, term=3000)
+    site.database.shut_down(signal.SIGQUIT)
+    commands = [site.start("jobs", "pause", name, "--for=1h", target=target) for name, target in zip(names, site.targets)]
+    commands.append(site.start("jobs", "pause", "--all", "--kind=other", "--for=1h"))
+    for command in commands:
+        printed(command, "retrying after an error")
+    site.database.start()
+    printed(commands[0], "hold-off")
+    assert Electctl().run("jobs", "show", "job", "--kind=other", *site.targets[-1])[0] == YES
+    assert [command.ended(120) for command in commands] == [YES] * 3
+    wait_for(lambda: [row["state"] for row in site.agent.json("GET", "/jobs")[1]["jobs"]] == ["paused"] * 3, "the pauses")
+
+
+@pytest.mark.parametrize("site", ["redis"], indirect=True)
+def test_pause_waits_out_the_hold_off_after_a_restart_of_redis(clock, site, redis):
+    site.write(term=15000)
+    redis.call("SAVE")
+    redis.kill()
+    redis.start()
+    pause = site.start("jobs", "pause", "job", "--for=1h")
+    printed(pause, "hold-off", clock.wait_for)
+    eventually(lambda: not pause.running(), "the pause")
+    assert pause.ended() == YES and "is paused until" in pause.output
 
 
 @on_one_agent
@@ -206,13 +350,13 @@ def test_run_reports_a_missing_replica_and_a_lost_attempt(clock, site):
 
 
 @on_one_agent
-def test_pause_lets_a_runner_take_its_lease_back(clock, site):
+def test_pause_is_stored_and_then_lets_a_runner_take_its_lease_back(clock, site):
     site.write(attempt=attempt("running"))
     pause = site.start("jobs", "pause", "job", "--for=1h")
     printed(pause, "may still be running")
     assert campaign(site.agent, "job", "web-1", LONG)[1]["elected"]
-    printed(pause, "it is running on", clock.wait_for)
-    assert "paused_until" not in site.stored()
+    printed(pause, 'the run continues on "web-1"', clock.wait_for)
+    assert site.show()["state"] == "paused" and pause.running()
     ended = clock.monotonic()
     resign(site.agent, "job", "web-1")
     eventually(lambda: not pause.running(), "the pause")
@@ -309,6 +453,29 @@ def test_release_0_3_shares_records(site, agents):
     [row] = old_agent.json("GET", "/jobs")[1]["jobs"]
     assert "history" not in row and is_part(row, site.show()) and json.loads(run_old("jobs", "-o", "json")[1]) == {"jobs": [row]}
     assert run_old("run", "job", NOON, *WORK) == (0, "") and read("work") == "x"
+
+
+@thorough
+@pytest.mark.parametrize("site", ["redis"], indirect=True)
+def test_release_0_4_shares_records(site, agents):
+    def run_old(*words):
+        command = site.start(*words, program=released("electctl", RELEASE_0_4))
+        return command.ended(), command.output
+
+    old_agent = agents("old", DRIVER=None, EMBEDDED_PATH=None, STORE=site.targets[-1][1])
+    old_agent.program = released("election-agent", RELEASE_0_4)
+    old_agent.start()
+    for name, limit in ("job", 1), ("again", 2):
+        assert site.run("run", name, NOON, f"--attempts={limit}", "--", "false")[0] == 1
+    assert site.stored()["max_attempts"] == 1 and site.stored("again")["retry_at"] and site.show()["attempts_exhausted"]
+    for row in old_agent.json("GET", "/jobs")[1]["jobs"]:
+        assert row.items() < site.show(row["election"]).items()
+    assert run_old("run", "again", NOON, *WORK)[0] == run_old("jobs", "pause", "job", "--for=1h")[0] == 0
+
+    before = site.stored()
+    assert "max_attempts" not in before and not site.show()["attempts_exhausted"] and site.show("again")["history"] == "r"
+    assert Electctl(old_agent).run("jobs", "pause", "--all", "--for=2h", "--cancel")[0] == YES
+    assert site.stored() == {**before, "paused_until": site.show()["paused_until"]} != before
 
 
 @thorough

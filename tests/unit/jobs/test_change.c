@@ -160,6 +160,68 @@ static void only_a_new_attempt_serves_a_request(void **state)
     }
 }
 
+static void an_attempt_that_ends_during_the_wait_can_replace_a_retry(void **state)
+{
+#define RETRIED                                \
+    {.attempt = ATTEMPT(SUCCEEDED, 2, 60, 70), \
+     .last_failure = ATTEMPT(LOST, 1, 60, 60), \
+     .success = SUCCESS(60, 71)}
+#define AT_FIRST {.attempt = ATTEMPT(SUCCEEDED, 1, 60, 60), .success = SUCCESS(60, 71)}
+    static const struct {
+        const char *name;
+        const char *result;
+        struct job_record first;
+        struct job_record current;
+    } rows[] = {
+        {"never run", "", {.history = ""}, AT_FIRST},
+        {"had succeeded", "", {.attempt = ATTEMPT(SUCCEEDED, 1, 30, 30)}, AT_FIRST},
+        {"still failed",
+         "",
+         {.attempt = ATTEMPT(FAILED, 1, 60, 60)},
+         {.attempt = ATTEMPT(FAILED, 1, 60, 60)}},
+        {"retried", "succeeded", {.attempt = ATTEMPT(FAILED, 1, 60, 60)}, RETRIED},
+        {"failed again",
+         "failed",
+         {.attempt = ATTEMPT(FAILED, 1, 60, 60)},
+         {.attempt = ATTEMPT(FAILED, 2, 60, 70)}},
+        {"later time", "succeeded", {.attempt = ATTEMPT(FAILED, 1, 30, 30)}, AT_FIRST},
+        {"running retry", "succeeded", {.attempt = ATTEMPT(RUNNING, 2, 60, 70)}, RETRIED},
+        {"running manual retry",
+         "failed",
+         {.attempt = ATTEMPT(RUNNING, 1, 60, 70), .last_failure = ATTEMPT(FAILED, 0, 60, 60)},
+         {.attempt = ATTEMPT(FAILED, 1, 60, 70)}},
+        {"lost retry",
+         "",
+         {.attempt = ATTEMPT(RUNNING, 2, 60, 70)},
+         {.attempt = ATTEMPT(RUNNING, 2, 60, 70)}},
+        {"first attempt succeeds", "", {.attempt = ATTEMPT(RUNNING, 1, 60, 60)}, AT_FIRST},
+        {"first attempt fails",
+         "",
+         {.attempt = ATTEMPT(RUNNING, 1, 60, 60)},
+         {.attempt = ATTEMPT(FAILED, 1, 60, 60)}},
+        {"first attempt is replaced", "succeeded", {.attempt = ATTEMPT(RUNNING, 1, 60, 60)}, RETRIED},
+        {"lost attempt returns", "succeeded", {.attempt = ATTEMPT(LOST, 1, 60, 60)}, AT_FIRST},
+        {"pending request", "", {.requested = AT(60)}, {.requested = AT(60)}},
+        {"served request", "succeeded", {.requested = AT(60)}, AT_FIRST},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct job_attempt found = job_served_meanwhile(&rows[i].first, &rows[i].current);
+        check_text(rows[i].name, job_result_name(found.result), rows[i].result);
+    }
+}
+
+static void a_reset_of_the_attempts_clears_the_retry(void **state)
+{
+    static const enum job_action actions[] = {JOB_ACTION_RUN, JOB_ACTION_FORGET, JOB_ACTION_PAUSE};
+    for (size_t i = 0; i < ARRAY_LENGTH(actions); i++) {
+        struct job_record record = {
+            .runner = JOB_RUNNER_SERVICE, .attempt = ATTEMPT(FAILED, 1, 60, 60), .retry = {AT(61), 1}};
+        assert_int_equal(job_apply(&record, actions[i], 1, NOW), JOB_CHANGE_WRITE);
+        assert_int_equal(record.retry.at.us != 0, actions[i] == JOB_ACTION_PAUSE);
+        assert_int_equal(record.retry.max_attempts, actions[i] == JOB_ACTION_PAUSE);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -167,6 +229,8 @@ int main(void)
         cmocka_unit_test(other_actions_leave_the_record),
         cmocka_unit_test(replaced_attempt_is_archived),
         cmocka_unit_test(only_a_new_attempt_serves_a_request),
+        cmocka_unit_test(an_attempt_that_ends_during_the_wait_can_replace_a_retry),
+        cmocka_unit_test(a_reset_of_the_attempts_clears_the_retry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
