@@ -1,4 +1,4 @@
-"""The recipe for exactly-once effects in docs/guides/jobs.md, on a database that is also the store."""
+"""The recipe for exactly-once effects in docs/guides/exactly-once.md, on a database that is also the store."""
 import os
 import re
 import signal
@@ -39,8 +39,8 @@ jobs.run()
 
 
 def recipe(kind):
-    section = (sdk.ROOT / "docs/guides/jobs.md").read_text().partition("# Exactly-once effects\n")[2]
-    return re.search(rf"^```{kind}\n(.*?)^```", section, re.M | re.S)[1]
+    page = (sdk.ROOT / "docs/guides/exactly-once.md").read_text()
+    return re.search(rf"^```{kind}\n(.*?)^```", page, re.M | re.S)[1]
 
 
 @pytest.mark.parametrize("step, fault, author", [("commit", "kill", "first"), ("transaction", "kill", "second"), ("start", "long pause", "second"),

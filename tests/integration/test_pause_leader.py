@@ -5,8 +5,10 @@ import sys
 
 import pytest
 
+from harness import sdk
 from harness.electctl import Electctl
 from harness.pairs import postgres_for
+from harness.ports import free_port
 from harness.program import BUILD, Program, wait_for
 from test_docs import ROOT, command
 
@@ -26,7 +28,12 @@ election.supervise(work)
 signal.sigwait([signal.SIGTERM])
 election.close()
 """
-PAUSE, RESUME = (line.split()[1:] for line in command("docs/operations/troubleshooting.md", "electctl elect handover").splitlines())
+PAUSE, RESUME = command("docs/operations/troubleshooting.md", "electctl elect handover").splitlines()
+
+
+def run_line(line, url):
+    """The host stands for another program on the default port, which the recipe must not use."""
+    sdk.execute("bash", "-c", line, cwd=ROOT, PATH=f"{BUILD}:/usr/bin:/bin", ELECTCTL_STORE=url, ELECTCTL_HOST=f"127.0.0.1:{free_port()}")
 
 
 @pytest.mark.timed
@@ -48,12 +55,12 @@ def test_no_replica_works_during_the_pause(request):
     url = postgres_for(request).url()
     first = replica(5)
     first.wait_for(lambda: "started" in first.log, "the leader", 30)
-    electctl(*PAUSE)
+    run_line(PAUSE, url)
     first.wait_for(lambda: "stopped" in first.log, "the work to stop")
     preferred = replica(2)
     wait_for(lambda: '"priority":2' in electctl("elect", "info", "scheduler", "-o", "json"), "the preferred candidate", 30)
     assert electctl("elect", "leader", "scheduler").split()[0] == "maintenance" and starts() == 1
-    electctl(*RESUME)
+    run_line(RESUME, url)
     wait_for(lambda: starts() > 1, "the work to resume", 30)
 
 
@@ -68,7 +75,8 @@ def test_the_pause_lengthens_the_hold_off_until_three_more_leases(agents, reques
 
     server = postgres_for(request)
     agent = agents(DRIVER=None, STORE=server.url()).start()
-    assert [Electctl(agent).run(*words)[0] for words in (PAUSE, RESUME)] == [0, 0]
+    for line in PAUSE, RESUME:
+        run_line(line, server.url())
     for _ in range(later_leases):
         assert campaign()["elected"] and agent.json("DELETE", "/election/scheduler", {"leader": "ann"})[0] == 200
     server.crash()

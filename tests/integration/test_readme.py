@@ -1,4 +1,4 @@
-"""Runs the README's example and the troubleshooting commands. Only the database URL and the agent's address are replaced."""
+"""Runs the README's examples and the troubleshooting commands. Only the addresses of the stores and the agent are replaced."""
 import importlib.util
 import pathlib
 import re
@@ -6,13 +6,16 @@ import signal
 
 import pytest
 
-from harness import sdk
+from harness import proto, sdk
+from harness.agent import Agent
 from harness.postgres import Postgres
 from harness.program import BUILD, Program, wait_for
+from harness.redis_setup import servers  # noqa: F401
 from test_docs import CODE_BLOCK, blocks, command, pointed_at
 from test_tour import ROOT
 
 URL = "postgres://app@db/app"
+REDIS_URLS = "redis://r1,redis://r2,redis://r3"
 SYSTEM_PATH = "/usr/bin:/bin"
 needs_checkout = pytest.mark.xdist_group("readme")
 
@@ -60,10 +63,10 @@ def token(program):
 
 
 def test_every_snippet_is_covered():
-    """A new snippet needs a test. tools/readme_commands.sh runs the first two, and test_container.py the Compose file."""
+    """A new snippet needs a test. tools/readme_commands.sh runs `make run`, `curl` and `make test`, and test_container.py the Compose file."""
     readme = (ROOT / "README.md").read_text()
     assert [code.split()[0] for _, code in CODE_BLOCK.findall(readme)] == [
-        "make", "curl", "make", "import", "ELECTION_ENDPOINTS=localhost:8080", "election-agent", "export"]
+        "make", "election-agent", f"EA_REDIS_URLS={REDIS_URLS}", "curl", "make", "import", "ELECTION_ENDPOINTS=localhost:8080", "export"]
     assert re.search(r"`(docker compose .*?)`", readme)[1] + "\n" in (ROOT / "deploy/compose.yaml").read_text()
 
 
@@ -102,3 +105,30 @@ def test_one_replica_leads_under_exec_and_an_operator_moves_the_leader(terminal,
 def test_the_example_leads_at_a_shared_agent(terminal, agent):
     program = terminal(pointed_at(agent, command("README.md", "ELECTION_ENDPOINTS=localhost")))
     assert token(program) == int(agent.json("GET", "/election/scheduler")[1]["token"])
+
+
+@pytest.mark.thorough
+@needs_checkout
+def test_a_shared_agent_on_redis_serves_both_apis_probes_and_metrics(terminal, servers, tmp_path, pb):  # noqa: F811
+    """tests/kube covers pod discovery, which the agent disables outside a cluster."""
+    import grpc
+    from test_streams import SERVING, check
+
+    nodes, agent = servers(3), Agent(tmp_path)  # only a client of the README's process
+    line = command("README.md", "EA_REDIS_URLS").replace(REDIS_URLS, ",".join(node.url for node in nodes))
+    line = line.replace("=8080", f"={agent.http_port}").replace("=50051", f"={agent.grpc_port}")
+    shared = terminal(f"-u KUBERNETES_SERVICE_HOST {line}", EA_BIND="127.0.0.1", HOME=str(tmp_path))
+    shared.wait_for(agent.ready, "the agent to be ready")
+    paths = re.findall(r"`(/\w+)`", (ROOT / "README.md").read_text())
+    assert {path: agent.http("GET", path)[0] for path in paths} == {"/livez": 200, "/readyz": 200, "/metrics": 200}
+
+    leader = terminal(pointed_at(agent, command("README.md", "ELECTION_ENDPOINTS=localhost")))
+    assert token(leader) == int(agent.json("GET", "/election/scheduler")[1]["token"])
+    with grpc.insecure_channel(agent.grpc_target) as channel:
+        assert check(channel, "liveness") == check(channel, "readiness") == SERVING
+        name = proto.load()[1].ElectionStub(channel).GetLeader(pb.GetLeaderRequest(election="scheduler"), timeout=60).value
+    assert [node.call("GET", "ela/scheduler") for node in nodes].count(name) >= 2
+    wait_for(lambda: agent.metric("election_agent_elections") == 1, "the election in the metrics")
+    assert "pod lookup is disabled" in shared.output
+    leader.interrupt(signal.SIGTERM)
+    shared.interrupt(signal.SIGTERM)

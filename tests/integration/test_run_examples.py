@@ -85,6 +85,13 @@ def test_systemd_timer_of_the_guide(redis, tmp_path):
         assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
     assert (tmp_path / "runs").read_text() == "run\n"
 
+    # --wait=0 stands for the end of the period, until which a paused job waits.
+    paused = [word.replace("nightly-backup", "paused") for word in command]
+    for words, status in (([*paused[:-1], "false"], 1), ([ELECTCTL, "jobs", "pause", "paused", "--for=2d"], 0),
+                          ([*paused[:2], "--wait=0", *paused[2:]], int(service["SuccessExitStatus"]))):
+        assert subprocess.run(words, env=env, stdin=subprocess.DEVNULL, timeout=30 * SLOW).returncode == status
+    assert (tmp_path / "runs").read_text() == "run\n"
+
 
 def test_an_upload_of_a_former_leader_is_refused(machine, tmp_path):
     def back_up(token):
