@@ -300,6 +300,23 @@ def altered(**fields):
     return fault
 
 
+def fail_only_results(proxy):
+    """Limits the faults for PUT to the writes of a result. A client repeats a slow write on a second connection, so their position
+    among the writes cannot identify them, and the copy must not overtake a fault that is in progress."""
+    fault, locks = proxy.default, {}
+
+    def handle(exchange):
+        if exchange.command != "PUT":
+            return fault(exchange)
+        with locks.setdefault(job_of(exchange), threading.Lock()):
+            if exchange.is_abandoned():
+                raise ConnectionAbortedError
+            result = json.loads(json.loads(exchange.body)["value"])["job"]["attempt"]["result"]
+            return (forward if result == "running" else fault)(exchange)
+
+    proxy.default = handle
+
+
 @with_asyncio
 def test_a_fault_at_each_step_of_a_run(bare_rig, start):
     """Each job has its own fault. They share a replica, because starting one costs more than all of the runs."""
@@ -324,34 +341,35 @@ def test_a_fault_at_each_step_of_a_run(bare_rig, start):
 
     # These jobs lose their lease before the result is stored. The replica takes it back, reads the record, and stores the result.
     recovering = {
-        "retaken": {"PUT": [forward, lost()], "POST": [forward, unavailable, unanswered]},
-        "unresigned": {"PUT": [forward, lost()], "DELETE": [replace(502, "")] * 1000},
-        "unconfirmed": {"PUT": [forward, lost()], "PATCH": [forward, unavailable]},
-        "unread": {"PUT": [forward, lost()], "GET": [forward, forward, unavailable]},
-        "lost-twice": {"PUT": [forward, lost(), lost(), unavailable]},
-        "stored-before": {"PUT": [forward, unanswered, lost()]},
-        "overtaken": {"PUT": [forward, lost(attempt=other_attempt("failed", slot.at, 2), paused_until=pause)]},
+        "retaken": {"PUT": [lost()], "POST": [forward, unavailable, unanswered]},
+        "unresigned": {"PUT": [lost()], "DELETE": [replace(502, "")] * 1000},
+        "unconfirmed": {"PUT": [lost()], "PATCH": [forward, unavailable]},
+        "unread": {"PUT": [lost()], "GET": [forward, forward, unavailable]},
+        "lost-twice": {"PUT": [lost(), lost(), unavailable]},
+        "stored-before": {"PUT": [unanswered, lost()]},
+        "overtaken": {"PUT": [lost(attempt=other_attempt("failed", slot.at, 2), paused_until=pause)]},
     }
     superseded = {
-        "finished": {"PUT": [forward, lost(attempt=other_attempt("succeeded", slot.at, 2))]},
-        "outdated": {"PUT": [forward, lost(attempt=other_attempt("failed", slot.at + 1))]},
-        "fails-late": {"PUT": [forward, lost(attempt=other_attempt("failed", slot.at, 2))]},
+        "finished": {"PUT": [lost(attempt=other_attempt("succeeded", slot.at, 2))]},
+        "outdated": {"PUT": [lost(attempt=other_attempt("failed", slot.at + 1))]},
+        "fails-late": {"PUT": [lost(attempt=other_attempt("failed", slot.at, 2))]},
     }
     faults = {
         **recovering,
         **superseded,
-        "fails": {"PUT": [forward, lost()]},
+        "fails": {"PUT": [lost()]},
         "unanswered": {"POST": [unanswered]},
         "challenged": {"PATCH": [altered(successor="preferred")] * 100},
-        "unrecorded": {"PUT": [forward, unavailable]},
+        "unrecorded": {"PUT": [unavailable]},
         # The grace period begins during the run. If it begins earlier on a busy machine, the next lease is longer.
-        "expiring": {"PATCH": [altered(expires_in=LONG_TERM // 6 + ms) for ms in (500, 2000, 8000)], "PUT": [forward, unavailable]},
+        "expiring": {"PATCH": [altered(expires_in=LONG_TERM // 6 + ms) for ms in (500, 2000, 8000)], "PUT": [unavailable]},
         "resigning": {"DELETE": held_until(set_back)},
         "closes": {"GET": [forward, *held_until(may_close)], "DELETE": [replace(502, "")] * 1000},
         "late": {"GET": [forward, *held_until(closed)]},
     }
 
     inject(proxy, faults)
+    fail_only_results(proxy)
     replica = start("a", proxy.url, exact_name=1)
     for job in faults:
         store_checkpoint(agent, job, slot.record())

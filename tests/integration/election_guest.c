@@ -263,6 +263,9 @@ static struct election *leader_of(struct election *a, struct election *b)
 static void instances(void)
 {
     struct election_config configs[] = {config_of("one", "a"), config_of("two", "a"), config_of("two", "b")};
+    for (size_t i = 0; i < sizeof configs / sizeof *configs; i++) {
+        configs[i].lease_ttl_ms = LONG_MS; /* so that a stall cannot end a leadership */
+    }
     struct election *one = run(&configs[0]);
     struct election *two[2] = {run(&configs[1]), run(&configs[2])};
     wait_for(one, ELECTION_UNTIL_LEADING); /* another project: also of the same node */

@@ -8,7 +8,7 @@ import pytest
 
 from harness.agent import SLOW, wait_for
 from harness.rest_calls import campaign, extend, leader_of, names_of, resign, says, walk_through
-from harness.redis_setup import ACL, all_count, allow, lead_everywhere, make_cluster, on, ready_at_last, servers  # noqa: F401
+from harness.redis_setup import ACL, PATIENT, all_count, allow, lead_everywhere, make_cluster, on, ready_at_last, servers  # noqa: F401
 
 # --- every mode ---
 
@@ -185,13 +185,13 @@ def test_who_watches_learns_what_others_do_and_when_tenures_expire(agents, serve
         nodes = [f"{a.url}?addr=127.0.0.1:{b.port}" for a, b in zip(pairs[::2], pairs[1::2])]
     else:
         nodes = servers(3)
-    settings = on(nodes, REDIS_MODE=mode)
+    settings = on(nodes, REDIS_MODE=mode, **PATIENT)
     doer = agents("doer", **settings).start()
     observer = agents("observer", **settings, THREADS=2).start()
 
     def subscribed():
         """The probes have a kind of their own, because a cluster can forward their notices late."""
-        assert campaign(doer, "probe/job", "p")[1]["elected"] and resign(doer, "probe/job", "p")[0] == 200
+        assert campaign(doer, "probe/job", "p", 60000)[1]["elected"] and resign(doer, "probe/job", "p")[0] == 200
         return changes(observer, "probe")["resigned"] > 0
 
     def wait_for_changes(elected, handed_over, resigned, expired, wait=wait_for):
@@ -501,7 +501,7 @@ def listed(agent):
 @pytest.mark.parametrize("mode", ["single", "cluster"])
 def test_a_list_has_what_any_agent_granted_before_it_was_asked_for(agents, servers, mode, clock):
     nodes = servers(3) if mode == "single" else make_cluster(servers)[:1]
-    here, there = (agents(name, **on(nodes, REDIS_MODE=mode)).start() for name in ("here", "there"))
+    here, there = (agents(name, **on(nodes, REDIS_MODE=mode, **PATIENT)).start() for name in ("here", "there"))
     names = []
     for i in range(10):
         names.append(f"e{i:02}")

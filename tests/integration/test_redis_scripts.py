@@ -831,15 +831,19 @@ def test_who_led_by_a_repair_is_no_candidate_here(node):
 
 def test_the_end_that_nobody_told_is_noted_by_the_next_grant(node):
     node.lead("A", token=100, px=5000)
+    elapsed = stopwatch()
     node.vanish(ago=7000)
     node.lead("B", token=200)
     node.vanish(ago=0)
     assert node.handover("C", 300, owner(2))[0] == "ok"
-    first = int(Node.NOTICE[3])
-    seen = [(line[1], line[2], line[3], line[4], round((first - int(line[0])) / 1000000)) for line in node.history()]
-    assert seen == [
-        ("elected", "100", "A", "", 0), ("expired", "100", "A", "", 7), ("elected", "200", "B", "A", 0),
-        ("expired", "200", "B", "", 0), ("elected", "300", "C", "B", 0)]
+    history = node.history()
+    assert [line[1:5] for line in history] == [
+        ["elected", "100", "A", ""], ["expired", "100", "A", ""], ["elected", "200", "B", "A"],
+        ["expired", "200", "B", ""], ["elected", "300", "C", "B"]]
+    # An expiry is dated back from the next grant, so it includes the real time between the two. The server rounds to milliseconds.
+    ages = [(int(Node.NOTICE[3]) - int(line[0])) / 1000 for line in history]
+    assert ages[::2] == [0, 0, 0]
+    assert -2 <= ages[1] - 7000 <= elapsed() + 2 and -2 <= ages[3] <= elapsed() + 2
 
 
 def test_a_leader_that_has_given_up_its_tenure_resigned_from_it(node):

@@ -9,6 +9,7 @@ import pytest
 from harness.agent import SLOW, wait_for
 from harness.fake_redis import FakeRedis, bulk, hello, info
 from harness.redis import RedisError
+from harness.redis_setup import PATIENT
 from test_redis import all_count, campaign, extend, lead_everywhere, on, ready_at_last, resign, says, servers, walk_through  # noqa: F401
 
 
@@ -88,7 +89,7 @@ def test_a_node_that_was_a_replica_for_a_moment_is_looked_at_anew(agents, server
 
 def test_a_node_that_loses_its_master_is_named_and_comes_back_when_it_is_a_master_again(agents, servers, clock):  # noqa: F811
     nodes = servers(3, "--replica-serve-stale-data", "no")
-    agent = agents(**on(nodes)).start()
+    agent = agents(**on(nodes, **PATIENT)).start()
     lead_everywhere(agent, nodes, "job", "a", 30000)
     nodes[0].call("REPLICAOF", "127.0.0.1", 1)
 

@@ -37,6 +37,10 @@ def on(nodes, **settings):
     return {"DRIVER": "redis", "REDIS_URLS": urls, "LEASE_MAX_TERM": "60s", "REDIS_OPERATION_TIMEOUT": "1s", **settings}
 
 
+# For a test in which every request must succeed and no server hangs. A busy machine can stall a process for longer than 1 s.
+PATIENT = {"REDIS_OPERATION_TIMEOUT": "10s"}
+
+
 def ready_at_last(agent, node):
     lines = [line for line in list(agent.log) if f"127.0.0.1:{node.port}" in line and "node" in line]
     return bool(lines) and "node is ready" in lines[-1]
@@ -65,15 +69,24 @@ def make_cluster(servers, count=3, *options, spares=0):
         last = 16383 if i == count - 1 else (i + 1) * share - 1
         node.call("CLUSTER", "ADDSLOTS", *range(i * share, last + 1))
         node.call("CLUSTER", "SET-CONFIG-EPOCH", i + 1)
-    for node in nodes[1:]:
-        nodes[0].call("CLUSTER", "MEET", "127.0.0.1", node.port)
+
+    def introduce(node, other):
+        """A server abandons a handshake after cluster-node-timeout, which a stall can exceed."""
+        if f":{other.port}@" not in node.call("CLUSTER", "NODES"):
+            node.call("CLUSTER", "MEET", "127.0.0.1", other.port)
 
     def has_joined(node):
         """Without full coverage, the state is `ok` before a server has learned the slots of the others."""
         expected = {"cluster_state:ok", f"cluster_known_nodes:{len(nodes)}", "cluster_slots_assigned:16384"}
         return expected <= set(node.call("CLUSTER", "INFO").split()) and "handshake" not in node.call("CLUSTER", "NODES")
 
-    advance_until(lambda: all(map(has_joined, nodes)), "the cluster", 30)
+    def is_formed():
+        for node in nodes[1:]:
+            introduce(nodes[0], node)
+            introduce(node, nodes[0])
+        return all(map(has_joined, nodes))
+
+    advance_until(is_formed, "the cluster", 30)
     for master, spare in zip(nodes, nodes[count:]):
         spare.call("CLUSTER", "REPLICATE", master.call("CLUSTER", "MYID"))
     advance_until(lambda: all("master_link_status:up" in spare.call("INFO", "replication") for spare in nodes[count:]), "the replicas", 30)
