@@ -69,26 +69,29 @@ static enum err drain(struct ctl_job *job)
                              .op = OP_HANDOVER, .candidate = str_of(job->candidate), .term_ms = TERM_MS});
     connection->agent.timeout_ms -= DRAIN_MS + LEASE_MAX_MS;
     connection->fields.drain_ms = 0;
-    return err;
+    return err == EA_OK ? accept_lease(job) : err;
 }
 
-/* Call after a campaign that a runner has won. Unless it fails or sets job->token, campaign again at *retry_at. */
-static enum err cancel_run(struct ctl_job *job, bool may_block, struct mono *retry_at)
+/* Call after a campaign that a runner has won. Sets job->token if the command now has the lease. */
+static enum err cancel_run(struct ctl_job *job, bool may_block)
 {
     char leader[NAME_BYTES_MAX + 1];
     job_text_set(leader, sizeof leader, response_text(response_of(job), "leader"));
     enum err err = jobs_read(job);
     bool is_command = job->record.runner == JOB_RUNNER_COMMAND;
+    enum job_result result = job->record.attempt.result;
+    bool is_running = result == JOB_RESULT_RUNNING || result == JOB_RESULT_TIMEOUT; /* which can still hang */
     /* A replica that runs nothing is about to resign. A drain blocks, so the other jobs go first. */
-    if (err != EA_OK || (is_command ? !may_block && !job->has_lost_campaign
-                                    : job->record.attempt.result != JOB_RESULT_RUNNING)) {
+    if (err != EA_OK || (is_command ? !may_block && !job->has_lost_campaign : !is_running)) {
         return err;
     }
     jobs_note(job, "canceling the run on \"%s\"", leader);
     interrupt_set_state("a run may have been canceled, but its pause is not stored; repeat the command");
     err = is_command ? drain(job) : seize(job, leader);
-    if (err == EA_OK) {
-        *retry_at = clock_mono(&clock_system);
+    if (err == EA_DENIED) {
+        return jobs_fail(job, err,
+                         "permission to take its lease was denied, and nothing was changed; "
+                         "use the admin role, or omit --cancel");
     }
     return err == EA_HELD ? EA_OK : err;
 }
@@ -109,7 +112,7 @@ static enum err report_wait(struct ctl_job *job, bool waits, const char *reason,
     return EA_OK;
 }
 
-static enum err on_lost_campaign(struct ctl_job *job, struct jobs_campaign how, struct mono *retry_at)
+static enum err on_lost_campaign(struct ctl_job *job, struct jobs_campaign how)
 {
     const struct ctl_response *response = response_of(job);
     enum jobs_lease_state lease = jobs_lease_state(response);
@@ -125,9 +128,8 @@ static enum err on_lost_campaign(struct ctl_job *job, struct jobs_campaign how, 
                        describe_block(response, block)[0] != '\0' ? block : "see electctl elect info");
     }
     if (how.cancels && lease == JOBS_LEASE_OF_RUNNER && !is_standby) {
-        struct mono planned = *retry_at;
-        enum err err = cancel_run(job, how.may_block, retry_at);
-        if (err != EA_OK || retry_at->us != planned.us) {
+        enum err err = cancel_run(job, how.may_block);
+        if (err != EA_OK || job->token != 0) {
             return err;
         }
     }
@@ -180,7 +182,7 @@ enum err jobs_lease_acquire(struct ctl_job *job, struct jobs_campaign how, struc
         can_queue ? mono_add_ms(sent, job->has_lost_campaign ? JOBS_POLL_MS : 0)
                   : mono_add_ms(clock_mono(&clock_system),
                                 jobs_campaign_interval_ms(&job->record, left_ms, clock_wall(&clock_system)));
-    err = on_lost_campaign(job, how, retry_at);
+    err = on_lost_campaign(job, how);
     job->has_lost_campaign = true;
     if (job->token != 0) {
         retry_at->us = 0;

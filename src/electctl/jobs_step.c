@@ -25,12 +25,15 @@ static enum err check_change(struct ctl_job *job, enum job_change change)
     }
 }
 
-/* Whether another command has ended the pause before `own_end`. */
-static bool is_shortened(const struct job_record *record, struct wall own_end, struct wall now)
+/* Fails if another command has ended the pause before this one expects it to end. */
+static enum err check_pause(struct jobs_step *step, const struct job_record *record)
 {
     /* A success removes the time from the record, which stores milliseconds. */
-    struct wall end = record->paused_until.us != 0 ? record->paused_until : now;
-    return end.us / 1000 < own_end.us / 1000;
+    struct wall end = record->paused_until.us != 0 ? record->paused_until : clock_wall(&clock_system);
+    return end.us / 1000 < step->paused_until.us / 1000
+               ? jobs_fail(&step->job, EA_CANCELLED,
+                           "its pause was ended or shortened while this command waited")
+               : EA_OK;
 }
 
 /* Applies the action to `record`, which is job->record or a copy, and sets step->change. */
@@ -39,9 +42,9 @@ static enum err apply(struct jobs_step *step, struct job_record *record, int64_t
     const struct jobs_order *order = step->order;
     struct wall now = clock_wall(&clock_system);
     /* A renewal must not undo what another operator has done since. */
-    if (step->is_renewal && is_shortened(record, step->paused_until, now)) {
-        return jobs_fail(&step->job, EA_CANCELLED,
-                         "its pause was ended or shortened while this command waited");
+    enum err err = step->is_renewal ? check_pause(step, record) : EA_OK;
+    if (err != EA_OK) {
+        return err;
     }
     bool keeps_longer = order->action == JOB_ACTION_PAUSE && (order->is_for_all || step->is_renewal);
     step->change = keeps_longer && record->paused_until.us > now.us + pause_us
@@ -178,7 +181,11 @@ static enum err act_under_lease(struct jobs_step *step)
     if (action == JOB_ACTION_RUN) {
         step->served = job_served_meanwhile(&step->first, record);
     }
-    return step->served.result == JOB_RESULT_NONE ? write_change(step) : EA_OK;
+    if (step->served.result == JOB_RESULT_NONE) {
+        return write_change(step);
+    }
+    jobs_note(&step->job, "adding no run, because a retry or a requested run has ended meanwhile");
+    return EA_OK;
 }
 
 static enum err campaign(struct jobs_step *step, bool is_alone)
@@ -202,7 +209,7 @@ static enum err campaign(struct jobs_step *step, bool is_alone)
         err = act_under_lease(step);
     }
     jobs_lease_release(job);
-    if (err == EA_OK && may_be_running(step)) {
+    if (err == EA_OK && (may_be_running(step) || job->seized_until.us != 0)) {
         begin_waiting_for_runner(step);
     } else if (err == EA_OK) {
         step->phase = JOBS_PHASE_DONE;
@@ -216,9 +223,18 @@ static enum err wait_for_paused_run(struct jobs_step *step, enum jobs_lease_stat
     const struct job_attempt *attempt = &job->record.attempt;
     bool is_running = attempt->result == JOB_RESULT_RUNNING;
     /* A function can continue after its result `timeout` is stored. */
-    bool has_ended =
-        attempt->started.us != step->awaited.us || (!is_running && lease != JOBS_LEASE_OF_RUNNER);
-    if (has_ended || is_abandoned) {
+    bool is_held =
+        lease == JOBS_LEASE_OF_RUNNER || (lease == JOBS_LEASE_OF_ELECTCTL && job->seized_until.us != 0);
+    bool is_same = attempt->started.us == step->awaited.us;
+    enum err err = check_pause(step, &job->record);
+    if (err != EA_OK) {
+        return err;
+    }
+    if (!is_same || (!is_running && !is_held) || is_abandoned) {
+        if (is_same) {
+            jobs_note(job, "the run on \"%s\" has ended with the result %s", attempt->host,
+                      job_result_name(is_running ? JOB_RESULT_LOST : attempt->result));
+        }
         job->seized_until.us = 0;
         step->phase = JOBS_PHASE_DONE;
         (void)jobs_step_renew(step);
@@ -263,9 +279,15 @@ static enum err wait_for_runner(struct jobs_step *step)
 enum err jobs_step_advance(struct jobs_step *step, bool is_alone)
 {
     step->due.us = 0;
-    return step->phase == JOBS_PHASE_CHECK      ? check(step)
-           : step->phase == JOBS_PHASE_CAMPAIGN ? campaign(step, is_alone)
-                                                : wait_for_runner(step);
+    enum err err = step->phase == JOBS_PHASE_CHECK      ? check(step)
+                   : step->phase == JOBS_PHASE_CAMPAIGN ? campaign(step, is_alone)
+                                                        : wait_for_runner(step);
+    if (err == EA_NOT_FOUND && step->paused_until.us != 0) {
+        return jobs_fail(&step->job, EA_CANCELLED,
+                         "the store has lost its record, and with it the pause; repeat the command when the "
+                         "job is listed");
+    }
+    return err;
 }
 
 bool jobs_step_renew(struct jobs_step *step)

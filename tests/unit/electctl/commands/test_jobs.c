@@ -346,13 +346,18 @@ static void a_pause_is_stored_before_it_waits_for_a_runner(void **state)
         {PAUSE,
          {PAUSE_FIRST, VACANT(09), VACANT(09)},
          0,
-         IS_PAUSED "*the pause is stored; *may still be running\n"},
-        {PAUSE, {PAUSE_FIRST, CONTINUES, IDLE, ENDED("failed")}, 0, IS_PAUSED "*may still be running\n"},
+         IS_PAUSED "*the pause is stored; *may still be running\n*"},
+        {PAUSE, {PAUSE_FIRST, CONTINUES, IDLE, ENDED("failed")}, 0, IS_PAUSED "*may still be running\n*"},
         {PAUSE,
          {PAUSE_FIRST, CONTINUES, CONTINUES, LED, ENDED("timeout"), IDLE, ENDED("timeout")},
          0,
          IS_PAUSED "*the run continues on 'h'*"},
         {PAUSE, {PAUSE_FIRST, CONTINUES, VACANT(09), VACANT(09), VACANT(09)}, 0, IS_PAUSED "*"},
+        {PAUSE,
+         {PAUSE_FIRST, LED, RECORD(RUNNING(10) "," TEXT(paused_until, T(10)))},
+         1,
+         "*ended or shortened*"},
+        {PAUSE, {PAUSE_FIRST, IDLE, "GET -> " NOT_FOUND}, 1, "*the store has lost its record*"},
         {PAUSE, {PAUSE_FIRST, LED, RECORD(PAUSED RUNNING(10))}, 0, IS_PAUSED "*"},
         {PAUSE " --wait 0",
          {PAUSE_FIRST, VACANT(09), CONTINUES},
@@ -369,19 +374,21 @@ static void a_pause_is_stored_before_it_waits_for_a_runner(void **state)
 
 static void cancel_takes_the_lease_and_leaves_it_to_expire(void **state)
 {
-#define CANCEL  PAUSE " --cancel"
-#define RUNS    RECORD(RUNNING(09))
-#define SEIZE   "PUT /election/default/j *'from':'h' -> "
-#define SEIZED  SEIZE "200 {'token':'7','expires_in':15000}"
-#define OWN     INFO "200 {'leader':'electctl/jobs.1'}", RECORD(PAUSED RUNNING(09))
-#define STOPPED IDLE, ENDED("aborted")
-#define DRAIN   "PUT /election/default/j *'drain':10000 -> "
+#define CANCEL    PAUSE " --cancel"
+#define RUNS      RECORD(RUNNING(09))
+#define SEIZE     "PUT /election/default/j *'from':'h' -> "
+#define SEIZED    SEIZE "200 {'token':'7','expires_in':15000}"
+#define OWN       INFO "200 {'leader':'electctl/jobs.1'}", RECORD(PAUSED RUNNING(09))
+#define STOPPED   IDLE, ENDED("aborted")
+#define DRAIN     "PUT /election/default/*'drain':10000 -> "
+#define DRAINED   DRAIN "200 {'token':'7'}", RECORD(COMMAND), WRITE OK, RESIGN OK
+#define TIMED_OUT RECORD(SERVICE ATTEMPT("timeout", 09))
     static const struct script_row rows[] = {
         {CANCEL, {REQUEST}, 0, IS_PAUSED},
         {CANCEL,
          {RUNS, HELD, RUNS, SEIZED, RUNS, WRITE OK, OWN, OWN, OWN, STOPPED},
          0,
-         IS_PAUSED "*canceling the run on 'h'\n*stored; *to end\n"},
+         IS_PAUSED "*canceling the run on 'h'\n*stored; *to end\n*with the result aborted\n"},
         {CANCEL " --wait 0",
          {RUNS, HELD, RUNS, SEIZED, RUNS, WRITE OK, OWN},
          1,
@@ -403,14 +410,18 @@ static void cancel_takes_the_lease_and_leaves_it_to_expire(void **state)
          {RUNS, HELD, RUNS, SEIZED, RUNS, OUTAGE(WRITE), ELECTED, RUNS, WRITE OK, STOPPED},
          0,
          IS_PAUSED "*"},
-        {CANCEL, {RUNS, HELD, RUNS, SEIZE DENIED}, 2, "*denied\n"},
+        {CANCEL, {RUNS, HELD, RUNS, SEIZE DENIED}, 2, "*use the admin role*"},
         {CANCEL,
-         {RECORD(COMMAND), HELD, RECORD(COMMAND), DRAIN OK, CHANGE(COMMAND)},
+         {TIMED_OUT, HELD, TIMED_OUT, SEIZED, TIMED_OUT, WRITE OK, INFO "200 {'leader':'electctl/jobs.1'}",
+          ENDED("timeout"), IDLE, ENDED("timeout")},
+         0,
+         IS_PAUSED "*the result timeout\n"},
+        {CANCEL,
+         {RECORD(COMMAND), HELD, RECORD(COMMAND), DRAINED},
          0,
          IS_PAUSED "*canceling the run on 'h'\n"},
         {CANCEL,
-         {RECORD(COMMAND), HELD, RECORD(COMMAND), DRAIN "409 {}", HELD, RECORD(COMMAND), DRAIN OK,
-          CHANGE(COMMAND)},
+         {RECORD(COMMAND), HELD, RECORD(COMMAND), DRAIN "409 {}", HELD, RECORD(COMMAND), DRAINED},
          0,
          IS_PAUSED "*"},
     };
@@ -532,10 +543,17 @@ static void all_jobs_are_changed_without_waiting_for_each_other(void **state)
          0,
          "b is paused*\na is paused*"},
         {"jobs pause --all --for 1h --cancel",
-         {TWO_JOBS, RECORD(COMMAND), HELD, RECORD(COMMAND), REQUEST, HELD, RECORD(COMMAND),
-          "PUT *'drain' -> " OK, CHANGE(COMMAND)},
+         {TWO_JOBS, RECORD(COMMAND), HELD, RECORD(COMMAND), REQUEST, HELD, RECORD(COMMAND), DRAINED},
          0,
          "b is paused*\na is paused*"},
+        /* The first pause is written before the second drain begins. */
+        {"jobs pause --all --for 1h --cancel",
+         {TWO_JOBS, RECORD(COMMAND), HELD, RECORD(COMMAND), RECORD(COMMAND), HELD, RECORD(COMMAND), HELD,
+          RECORD(COMMAND), "PUT /election/default/a -> 200 {'token':'7'}", RECORD(COMMAND), WRITE OK,
+          RESIGN OK, HELD, RECORD(COMMAND), "PUT /election/default/b -> 200 {'token':'7'}", RECORD(COMMAND),
+          WRITE OK, RESIGN OK},
+         0,
+         "a is paused*\nb is paused*"},
         {"jobs pause --all --for 1m",
          {LIST(JOB("default", "j", "paused")), RECORD(SERVICE PAUSED), ELECTED, RECORD(SERVICE PAUSED),
           RESIGN OK},
