@@ -1126,6 +1126,8 @@ paths:
                   next_at: '2026-09-22T02:00:00.000Z'
                   requested_at: ''
                   paused_until: ''
+                  retry_at: ''
+                  attempts_exhausted: false
                 next_page_token: ''
         '400': {$ref: '#/components/responses/INVALID'}
         '401': {$ref: '#/components/responses/UNAUTHENTICATED'}

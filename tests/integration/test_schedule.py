@@ -395,7 +395,7 @@ def test_job_that_is_forgotten_on_a_quorum_stays_retired(servers, agents):  # no
 
 
 def test_jobs_rejects_bad_arguments_and_reports_an_unreachable_agent(redis):
-    for words in (["forget"], ["list"], ["forget", "x" * 300], ["forget", "a\nb"]):
+    for words in (["forget"], ["list", "x"], ["forget", "x" * 300], ["forget", "a\nb"]):
         assert Electctl().run("jobs", *words, *address(redis))[0] == WRONG_USE, words
     assert Electctl().run("jobs", host=f"127.0.0.1:{free_port()}")[:2] == (UNREACHABLE, "")
 
