@@ -109,13 +109,13 @@ void jobs_suggest(struct ctl_job *job, const struct invocation *invocation)
     struct direct *direct = job->session->connection.direct;
     json_t *row = direct == NULL || !direct_is_missing(direct) ? find(job, invocation, is_similar) : NULL;
     if (row != NULL) {
-        struct buf words = BUF_EMPTY;
-        add_quoted(&words, object_text(row, "kind"));
-        buf_add_str(&words, object_text(row, "election")[0] == '-' ? STR(" -- ") : STR(" "));
-        add_quoted(&words, object_text(row, "election"));
+        struct buf args = BUF_EMPTY;
+        add_quoted(&args, object_text(row, "kind"));
+        buf_add_str(&args, object_text(row, "election")[0] == '-' ? STR(" -- ") : STR(" "));
+        add_quoted(&args, object_text(row, "election"));
         (void)jobs_fail(job, EA_NOT_FOUND, "no such job in kind \"%s\"; did you mean --kind=%.*s?", job->kind,
-                        STR_ARG(buf_str(&words)));
-        buf_fini(&words);
+                        STR_ARG(buf_str(&args)));
+        buf_fini(&args);
         json_decref(row);
     }
 }

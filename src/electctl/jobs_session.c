@@ -176,7 +176,7 @@ bool jobs_tolerates(struct ctl_job *job, enum err err)
     if (!err_retryable(err) || err == EA_STANDBY || !mono_before(now, session->deadline)) {
         return false;
     }
-    bool is_news = session->failing_since.us == MONO_NEVER.us;
+    bool is_first = session->failing_since.us == MONO_NEVER.us;
     bool was_in_hold_off = session->is_in_hold_off;
     session->is_in_hold_off = err == EA_UNAVAILABLE && is_in_hold_off(job);
     session->failing_since = session->is_in_hold_off ? now : mono_min(session->failing_since, now);
@@ -185,9 +185,9 @@ bool jobs_tolerates(struct ctl_job *job, enum err err)
         return false;
     }
     const char *cause = response->err != EA_OK ? response->error.text : response_text(response, "message");
-    if (session->is_in_hold_off && (is_news || !was_in_hold_off)) {
+    if (session->is_in_hold_off && (is_first || !was_in_hold_off)) {
         jobs_note(job, "waiting for the end of the store's hold-off");
-    } else if (is_news) {
+    } else if (is_first) {
         jobs_note(job, "retrying after an error: %s", cause[0] != '\0' ? cause : err_text(err));
     }
     return true;

@@ -419,7 +419,7 @@ static void an_attempt_records_what_follows_a_failure(void **state)
         uint32_t number;
         uint32_t limit;
         enum job_result result;
-        int64_t retry_after_ms;
+        int32_t retry_after_ms;
         uint32_t max_attempts;
     } rows[] = {
         {1, 0, JOB_RESULT_RUNNING, 1000}, {2, 3, JOB_RESULT_FAILED, 2500}, {9, 0, JOB_RESULT_FAILED, 10500},
@@ -439,7 +439,7 @@ static void an_attempt_records_what_follows_a_failure(void **state)
             plan_finish(&plan, &r, "candidate", now);
         }
         assert_int_equal(r.retry.at.us,
-                         rows[i].retry_after_ms != 0 ? now.us + rows[i].retry_after_ms * 1000 : 0);
+                         rows[i].retry_after_ms != 0 ? now.us + rows[i].retry_after_ms * INT64_C(1000) : 0);
         assert_int_equal(r.retry.max_attempts, rows[i].max_attempts);
     }
 }
