@@ -7,6 +7,7 @@ import pathlib
 
 import pytest
 
+from harness.previous import BUILD_1, extract_release
 from harness.program import stopwatch
 from harness.redis import Server
 
@@ -25,7 +26,6 @@ def load_scripts(folder):
 
 
 SCRIPTS = load_scripts(REDIS / "scripts")
-FIRST_SCRIPTS = load_scripts(pathlib.Path(__file__).resolve().parent / "layout1")
 
 
 def owner(clock, agent=1):
@@ -177,9 +177,11 @@ class Node:
 
 
 class FirstNode(Node):
-    """The same as agents call it that have the scripts of layout1/, the oldest that may run beside today's."""
+    """The scripts of the first release, with the arguments that it passes."""
 
-    scripts = FIRST_SCRIPTS
+    def __init__(self, client, scripts):
+        super().__init__(client, 0)
+        self.scripts = scripts
 
     def repair(self, who, token, by, force=0, nonce=0, px=5000):
         seen = (f"run repl {nonce} 0", f"run repl {nonce} 1") if nonce else ("", "")
@@ -957,11 +959,18 @@ def test_who_begins_to_lead_is_told_the_options(node):
 
 # --- agents of different versions on the same keys ---
 
+@pytest.fixture(scope="module")
+def first_scripts(tmp_path_factory):
+    directory, path = tmp_path_factory.mktemp("first"), "src/store/redis/scripts"
+    extract_release(BUILD_1, directory, path)
+    return load_scripts(directory / path)
+
+
 @pytest.fixture(params=["the first reads", "today's reads"])
-def pair(server, request):
+def pair(server, first_scripts, request):
     """Who writes, and who takes what was written: one of them has the first scripts."""
     client = server.client()
-    today, first = Node(client, 0), FirstNode(client, 0)
+    today, first = Node(client, 0), FirstNode(client, first_scripts)
     yield (today, first) if request.param == "the first reads" else (first, today)
     client.close()
 
