@@ -651,6 +651,14 @@ def test_a_restore_of_nothing_of_a_bare_and_of_an_endless_lease(node):
     assert (node.lease(), node.call("PTTL", "p/e")) == ("x", -1)
 
 
+def test_a_restore_does_not_revive_the_token_of_a_deleted_lease(node):
+    node.lead("A", token=100, px=60000)
+    node.bare("A", 30000)  # a foreign agent has deleted the lease, and A campaigns again
+    node.handover("B", 200, owner(2))
+    node.restore("B", 200, owner(2))
+    assert node.look("A", owner(3)) == ["bare", "200"]
+
+
 def test_a_restore_after_the_old_expiry_leaves_nothing(node):
     node.lead("A", token=100, px=60000)
     node.handover("B", 200, owner(2), px=60000)

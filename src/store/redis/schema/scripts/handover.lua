@@ -16,8 +16,9 @@ if e.fence >= tonumber(token) then
 end
 local replaced = '\n-'
 if e.lease then
+  -- A rollback gives both keys one expiry, which would commit a stale grant, so only a committed one is saved.
+  local old = e.token and e.tenure or ''
   -- A chain of handovers without an extension in between must not grow without end.
-  local old = e.tenure or ''
   if #old > 2048 then
     old = string.match(old, '^[^\n]*')
   end
