@@ -26,6 +26,12 @@ static void a_losing_candidate_learns_who_leads_and_until_when(void **state)
     expect_leader(&lost, EA_OK, "A", won.lease.token);
     expect_left(b, &lost, won.lease.expires);
     assert_true(lost.lease.term_ms == 5000 || (b->row->lean && lost.lease.term_ms == 0));
+    struct answer moved = bench_handover(b, "e", "C", 7000, "A", won.lease.token);
+    bench_advance_ms(b, 100);
+    lost = bench_campaign(b, "e", "B", 9000);
+    assert_false(lost.elected);
+    expect_leader(&lost, EA_OK, "C", moved.lease.token);
+    expect_left(b, &lost, moved.lease.expires);
 }
 
 static void losing_changes_nothing_for_the_leader(void **state)
@@ -238,6 +244,11 @@ static void after_an_expiry_nobody_else_is_elected_before_the_lock_delay(void **
     (void)bench_resign(b, "e", "B", 0);
     struct answer at_once = campaign_with_lock(b, "C");
     expect_elected(&at_once, "C");
+    bench_end_us(b, 5000 * US_PER_MS);
+    assert_int_equal(campaign_with_lock(b, "B").blocked, BLOCK_LOCK_DELAY);
+    bench_advance_ms(b, 3001);
+    next = campaign_with_lock(b, "B");
+    expect_elected(&next, "B");
 }
 
 static void a_lock_delay_is_reported_with_its_end(void **state)

@@ -40,12 +40,16 @@ static void a_handover_of_what_nobody_holds_is_told_as_an_election(void **state)
 static void an_expiry_is_told_although_nobody_asks(void **state)
 {
     struct bench *b = *state;
-    struct answer a = bench_campaign(b, "e", "A", 1000);
-    int64_t at_us = b->clock.wall.us + 1000 * US_PER_MS;
-    bench_advance_ms(b, 999);
-    assert_int_equal(b->n_events, 1);
-    bench_advance_ms(b, 1 + NOTICED_MS);
-    expect_event(bench_event(b, 2), ACTION_EXPIRED, "A", "", a.lease.token, at_us);
+    for (size_t round = 1; round <= 2; round++) {
+        int32_t term_ms = round == 1 ? 1000 : 2000;
+        struct answer a = bench_campaign(b, "e", "A", term_ms);
+        int64_t at_us = b->clock.wall.us + term_ms * US_PER_MS;
+        (void)bench_event(b, 2 * round - 1);
+        bench_advance_ms(b, term_ms - 1);
+        assert_int_equal(b->n_events, 2 * round - 1);
+        bench_advance_ms(b, 1 + NOTICED_MS);
+        expect_event(bench_event(b, 2 * round), ACTION_EXPIRED, "A", "", a.lease.token, at_us);
+    }
 }
 
 static void an_expiry_comes_before_what_follows_it(void **state)

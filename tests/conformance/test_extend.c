@@ -41,6 +41,30 @@ static void a_longer_term_counts_at_once(void **state)
     expect_leader(&get, EA_OK, "A", won.lease.token);
 }
 
+static void renewals_that_arrive_together_get_their_own_terms(void **state)
+{
+    static const char *const elections[] = {"e", "f", "g", "e", "f", "g"};
+    static const int32_t terms_ms[] = {2000, 6000, 3000, 4000, 2000, 3000};
+    struct bench *b = *state;
+    struct election_request requests[ARRAY_LENGTH(elections)];
+    struct answer answers[ARRAY_LENGTH(elections)];
+    for (size_t i = 0; i < ARRAY_LENGTH(elections); i++) {
+        (void)bench_campaign(b, elections[i], "A", 1000);
+    }
+    for (size_t i = 0; i < ARRAY_LENGTH(elections); i++) {
+        requests[i] = bench_question(b, OP_RENEW, elections[i], "A");
+        requests[i].term_ms = terms_ms[i];
+    }
+    bench_ask_many(b, requests, answers, ARRAY_LENGTH(elections));
+    bench_advance_ms(b, 500);
+    for (int ms = 1500; ms < 7000; ms += 1000) {
+        bench_advance_ms(b, 1000);
+        assert_int_equal(bench_get(b, "e").err, ms < 4000 ? EA_OK : EA_NOT_FOUND);
+        assert_int_equal(bench_get(b, "f").err, ms < 6000 ? EA_OK : EA_NOT_FOUND);
+        assert_int_equal(bench_get(b, "g").err, ms < 3000 ? EA_OK : EA_NOT_FOUND);
+    }
+}
+
 static void who_extends_in_time_stays_the_leader(void **state)
 {
     struct bench *b = *state;
@@ -128,6 +152,7 @@ struct suite suite_extend(void)
         BENCH_TEST(a_shorter_term_does_not_shorten_what_was_promised),
         BENCH_TEST(a_longer_term_counts_at_once),
         BENCH_TEST(a_renewal_reports_the_version_that_it_replaced),
+        BENCH_TEST(renewals_that_arrive_together_get_their_own_terms),
         BENCH_TEST(who_extends_in_time_stays_the_leader),
         BENCH_TEST(an_election_never_held_is_not_found),
         BENCH_TEST(an_expired_tenure_is_not_found_and_not_revived),

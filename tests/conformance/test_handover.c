@@ -18,6 +18,13 @@ static void the_leader_hands_over_with_no_third_party_between(void **state)
     expect_leader(&get, EA_OK, "B", answer.lease.token);
     struct answer old = bench_extend(b, "e", "A", 5000, first.lease.token);
     expect_leader(&old, EA_HELD, "B", answer.lease.token);
+    struct answer back = bench_handover(b, "e", "A", 20000, "B", answer.lease.token);
+    assert_true(back.lease.token > answer.lease.token);
+    expect_term(b, &back, 20000);
+    old = bench_extend(b, "e", "A", 5000, first.lease.token);
+    expect_leader(&old, EA_HELD, "A", back.lease.token);
+    struct answer renewed = bench_extend(b, "e", "A", 5000, 0);
+    expect_leader(&renewed, EA_OK, "A", back.lease.token);
 }
 
 static void the_new_leader_finds_its_tenure_by_campaigning(void **state)

@@ -58,31 +58,81 @@ static void the_longest_term_promised_is_the_one_that_runs(void **state)
     expect_leader(&rival, EA_OK, "A", won.lease.token);
 }
 
-static void a_resigned_tenure_stays_ended(void **state)
+enum ending {
+    RESIGN,
+    RESIGN_WITHOUT_TOKEN,
+    RELEASE,
+    HANDOVER,
+    OVERRIDE,
+    CAMPAIGN_WITH_PAST,
+    EXPIRY,
+    ENDINGS
+};
+
+/* Ends A's lease, and returns the response. Its token is the successor's, or 0 if there is none. */
+static struct answer end_lease(struct bench *b, const char *election, enum ending ending,
+                               const struct answer *won)
 {
-    struct bench *b = *state;
-    struct answer won = bench_campaign(b, "e", "A", 60000);
-    (void)bench_resign(b, "e", "A", won.lease.token);
-    bench_restart(b, b->workers);
-    struct answer get = bench_get(b, "e");
-    expect_nobody(&get, EA_NOT_FOUND);
-    struct answer extended = bench_extend(b, "e", "A", 1000, won.lease.token);
-    expect_nobody(&extended, EA_NOT_FOUND);
-    struct answer next = bench_campaign(b, "e", "B", 1000);
-    expect_elected(&next, "B");
-    assert_true(next.lease.token >
-                won.lease.token); /* S4: its record is gone, its token is not given again */
+    uint64_t token = ending == RESIGN_WITHOUT_TOKEN || ending == OVERRIDE ? 0 : won->lease.token;
+    struct election_request request = bench_question(b, OP_RESIGN, election, "A");
+    if (ending == HANDOVER || ending == OVERRIDE) {
+        return bench_handover(b, election, "B", 60000, ending == HANDOVER ? "A" : "", token);
+    }
+    if (ending == EXPIRY) {
+        bench_end_us(b, (INT64_C(1000) + NOTICED_MS) * US_PER_MS);
+        (void)bench_campaign(b, "other", "A", 1000); /* a later write makes the expiry durable too */
+        return (struct answer){.err = EA_OK};
+    }
+    if (ending == CAMPAIGN_WITH_PAST) {
+        request.op = OP_CAMPAIGN;
+        request.term_ms = 60000;
+        request.past = token;
+    } else {
+        request.token = token;
+        request.version = ending == RELEASE ? won->lease.version : (struct lease_version){0};
+    }
+    return bench_ask(b, request);
 }
 
-static void an_expired_tenure_stays_ended(void **state)
+static void an_ended_lease_stays_ended_after_each_restart(void **state)
 {
+    static const char *const elections[ENDINGS] = {"resign",   "any",  "release", "handover",
+                                                   "override", "past", "expiry"};
     struct bench *b = *state;
-    (void)bench_campaign(b, "e", "A", 1000);
-    bench_end_us(b, (1000 + NOTICED_MS) * US_PER_MS);
-    (void)bench_campaign(b, "f", "A", 1000); /* a write after it, so that it is durable too */
-    bench_restart(b, b->workers);
-    struct answer get = bench_get(b, "e");
-    expect_nobody(&get, EA_NOT_FOUND);
+    uint64_t last[ENDINGS] = {0};
+    for (unsigned round = 0; round < 2; round++) {
+        struct answer won[ENDINGS];
+        struct answer ended[ENDINGS];
+        for (enum ending i = 0; i < ENDINGS; i++) {
+            won[i] = bench_campaign(b, elections[i], "A", i == EXPIRY ? 1000 : 60000);
+            expect_elected(&won[i], "A");
+            assert_true(won[i].lease.token > last[i]);
+            ended[i] = end_lease(b, elections[i], i, &won[i]);
+            assert_int_equal(ended[i].err, EA_OK);
+        }
+        bench_restart(b, b->workers);
+        for (enum ending i = 0; i < ENDINGS; i++) {
+            const char *successor = i == CAMPAIGN_WITH_PAST          ? "A"
+                                    : i == HANDOVER || i == OVERRIDE ? "B"
+                                                                     : NULL;
+            struct answer get = bench_get(b, elections[i]);
+            struct answer renewal = bench_extend(b, elections[i], "A", 1000, won[i].lease.token);
+            struct answer next = bench_campaign(b, elections[i], "C", 1000);
+            if (successor != NULL) {
+                expect_leader(&get, EA_OK, successor, ended[i].lease.token);
+                expect_leader(&renewal, EA_HELD, successor, ended[i].lease.token);
+                expect_leader(&next, EA_OK, successor, ended[i].lease.token);
+            } else {
+                expect_nobody(&get, EA_NOT_FOUND);
+                expect_nobody(&renewal, EA_NOT_FOUND);
+                expect_elected(&next, "C");
+            }
+            last[i] = next.lease.token;
+            assert_true(last[i] > won[i].lease.token); /* S4 */
+            assert_int_equal(bench_resign(b, elections[i], successor != NULL ? successor : "C", last[i]).err,
+                             EA_OK);
+        }
+    }
 }
 
 static void a_handover_is_remembered(void **state)
@@ -96,18 +146,6 @@ static void a_handover_is_remembered(void **state)
     bench_advance_us(b, 60000 * US_PER_MS - 1);
     struct answer third = bench_campaign(b, "e", "C", 1000);
     expect_leader(&third, EA_OK, "B", moved.lease.token); /* the old leader is outlived (E7) */
-}
-
-static void starting_over_with_past_is_remembered(void **state)
-{
-    struct bench *b = *state;
-    struct answer first = bench_campaign(b, "e", "A", 60000);
-    struct election_request question = bench_question(b, OP_CAMPAIGN, "e", "A");
-    question.past = first.lease.token;
-    struct answer second = bench_ask(b, question);
-    bench_restart(b, b->workers);
-    struct answer get = bench_get(b, "e");
-    expect_leader(&get, EA_OK, "A", second.lease.token);
 }
 
 static void tokens_grow_although_the_wall_clock_went_back_between_two_runs(void **state)
@@ -204,10 +242,8 @@ struct suite suite_restart(void)
         BENCH_TEST(a_tenure_that_servers_keep_goes_on_as_if_nothing_had_happened),
         BENCH_TEST(a_tenure_that_was_running_when_the_agent_stopped_is_not_elected_over),
         BENCH_TEST(the_longest_term_promised_is_the_one_that_runs),
-        BENCH_TEST(a_resigned_tenure_stays_ended),
-        BENCH_TEST(an_expired_tenure_stays_ended),
+        BENCH_TEST(an_ended_lease_stays_ended_after_each_restart),
         BENCH_TEST(a_handover_is_remembered),
-        BENCH_TEST(starting_over_with_past_is_remembered),
         BENCH_TEST(tokens_grow_although_the_wall_clock_went_back_between_two_runs),
         BENCH_TEST(many_tenures_are_back_on_any_number_of_workers),
     };

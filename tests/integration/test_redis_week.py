@@ -9,15 +9,16 @@ def test_after_a_restart_only_terms_that_run_are_waited_for(agents, servers, kep
     nodes = servers(1)
     agent = agents(**on(nodes, LEASE_MAX_TERM="1h")).start()
     assert campaign(agent, "job", "alice", 15000)[1]["elected"]
-    clock.advance(5)
-    if kept:
-        nodes[0].call("SAVE")
-    nodes[0].kill()
-    nodes[0].start()
-    clock.wait_for(lambda: agent.metric("election_agent_store_wait_seconds") > 0, "the server to be looked at")
-    assert extend(agent, "job", "alice", 15000)[0] in (200, 412)  # never told that she has lost
-    clock.wait_for(lambda: campaign(agent, "job", "bob", 15000)[1].get("elected"), "another leader", 30)
-    clock.wait_for(lambda: agent.metric("election_agent_store_wait_seconds") == 0, "the server to count")
+    for leader, successor in ("alice", "bob"), ("bob", "alice"):
+        clock.advance(5)
+        if kept:
+            nodes[0].call("SAVE")
+        nodes[0].kill()
+        nodes[0].start()
+        clock.wait_for(lambda: agent.metric("election_agent_store_wait_seconds") > 0, "the server to be looked at")
+        assert extend(agent, "job", leader, 15000)[0] in (200, 412)  # the lease is never reported as lost
+        clock.wait_for(lambda name=successor: campaign(agent, "job", name, 15000)[1].get("elected"), "another leader", 30)
+        clock.wait_for(lambda: agent.metric("election_agent_store_wait_seconds") == 0, "the server to count")
 
 
 @pytest.mark.parametrize("kept", [True, False])
