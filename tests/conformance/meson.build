@@ -54,3 +54,22 @@ foreach part : import('fs').read('rows.c').split('{.name = "')
     test('conformance-' + row, conformance_exe, args: [row], suite: suites, timeout: 300, priority: 1)
   endif
 endforeach
+
+# The Lua scripts beside the quorum simulation's model of a node. A failing seed prints how to run it again.
+redis_scripts_exe = executable(
+  'redis-scripts',
+  'scripts/compare.c',
+  'scripts/connection.c',
+  'scripts/events.c',
+  'scripts/generate.c',
+  'scripts/main.c',
+  'servers.c',
+  c_args: '-DSERVER_CLOCK_LIBRARY="@0@"'.format(server_clock.full_path()),
+  link_depends: server_clock,
+  dependencies: [qsim_dep, store_redis_dep],
+)
+test('conformance-redis-scripts', redis_scripts_exe, args: ['--seeds', '150'], suite: 'conformance', timeout: 300)
+if not sanitized
+  test('conformance-redis-scripts-mutations', redis_scripts_exe, args: ['--mutations', '--seeds', '150'], suite: 'long', timeout: 300)
+  test('conformance-redis-scripts-long', redis_scripts_exe, args: ['--from', '10000', '--seeds', '700'], suite: 'long', timeout: 900)
+endif

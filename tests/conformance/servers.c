@@ -107,6 +107,11 @@ void servers_advance_us(struct servers *servers, int64_t us)
     (void)atomic_fetch_add(&servers->clock->wall_us, us);
 }
 
+void servers_set_wall(struct servers *servers, struct wall wall)
+{
+    atomic_store(&servers->clock->wall_us, wall.us);
+}
+
 /* --- one server --- */
 
 /* Whether this port is free; 0 is any. It is told. */
@@ -405,6 +410,11 @@ void servers_stop(struct servers *servers)
 const struct redis_options *servers_options(const struct servers *servers)
 {
     return &servers->options;
+}
+
+int servers_port(const struct servers *servers, unsigned index)
+{
+    return servers->server[index].port;
 }
 
 static void tell_all(struct servers *servers, const char *command)

@@ -27,6 +27,8 @@ void servers_stop(struct servers *servers);
 /* What the store is told; valid until the end. */
 const struct redis_options *servers_options(const struct servers *servers);
 
+int servers_port(const struct servers *servers, unsigned index);
+
 /* All keys are gone, markers included. */
 void servers_empty(struct servers *servers);
 
@@ -39,5 +41,7 @@ uint64_t servers_calls(struct servers *servers, const char *command);
 struct mono servers_mono(const struct servers *servers);
 struct wall servers_wall(const struct servers *servers);
 void servers_advance_us(struct servers *servers, int64_t us);
+/* Steps the time of day, by which keys expire, in either direction. */
+void servers_set_wall(struct servers *servers, struct wall wall);
 
 #endif

@@ -1,16 +1,16 @@
 # The quorum protocol on virtual time. A failing seed prints how to run it again.
-qsim_exe = executable(
+qsim_lib = static_library(
   'qsim',
   'agent.c',
   'checks.c',
   'client.c',
   'foreign.c',
   'invariants.c',
-  'main.c',
   'network.c',
   'node.c',
   'replication.c',
   'scenarios.c',
+  'scenarios_ended.c',
   'scenarios_holdoff.c',
   'stage.c',
   'weather.c',
@@ -22,6 +22,8 @@ qsim_exe = executable(
   include_directories: src_inc,
   dependencies: [quorum_dep, core_dep, base_dep],
 )
+qsim_dep = declare_dependency(link_with: qsim_lib, include_directories: src_inc, dependencies: [quorum_dep, core_dep, base_dep])
+qsim_exe = executable('qsim', 'main.c', dependencies: qsim_dep)
 test('sim-quorum', qsim_exe, args: ['--seeds', sanitized ? '400' : '1000'], suite: 'sim', timeout: 300)
 test('sim-quorum-weeks', qsim_exe, args: ['--weeks', '--seeds', '12'], suite: 'sim', timeout: 300)
 test('sim-quorum-scenarios', qsim_exe, args: ['--scenarios'], suite: 'sim', timeout: 300)

@@ -1,6 +1,8 @@
 /*
  * A model of a server: one command at a time, as command.h words it, keys that expire by its own clock, and
  * what can befall its memory. Mutations of the scripts lie here.
+ *
+ * tests/conformance/scripts compares this model's replies and state with those of the real scripts.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -26,11 +28,16 @@ void node_hello(const struct qsim *sim, unsigned node, struct quorum_hello *hell
     (void)snprintf(hello->replication_id, sizeof hello->replication_id, "rep%" PRIu64, self->replication);
 }
 
+static bool has_evicted(const struct node_model *self)
+{
+    return self->memory.has_evictions && self->memory.evictions != self->evictions;
+}
+
 bool node_admitted(const struct qsim *sim, unsigned node)
 {
     struct quorum_hello hello;
     node_hello(sim, node, &hello);
-    return sim->nodes[node].up && !sim->nodes[node].memory.evicted &&
+    return sim->nodes[node].up && !has_evicted(&sim->nodes[node]) &&
            quorum_marker_matches(&sim->nodes[node].memory.marker, hello.run_id, 0);
 }
 
@@ -52,6 +59,7 @@ void node_boot(struct qsim *sim, unsigned node, enum memory_fate fate)
     self->run = ++sim->runs;
     self->stopped_until = 0;
     self->promoted = false;
+    self->evictions = 0;
     if (fate == MEMORY_EMPTY) {
         self->memory = nothing();
         self->replication = self->run;
@@ -94,10 +102,11 @@ void node_evict(struct qsim *sim, unsigned node, uint8_t election, unsigned whic
     struct keys *keys = &sim->nodes[node].memory.keys[election];
     NOTE(sim, "node %u evicts keys of e%u (%u)", node, election, which);
     sim->counters->evictions++;
-    sim->nodes[node].memory.evicted = true;
+    sim->nodes[node].evictions++;
     keys->lease = (which & 1) != 0 ? NOBODY : keys->lease;
     keys->grant.exists = keys->grant.exists && (which & 2) == 0;
     keys->fence = (which & 4) != 0 ? 0 : keys->fence;
+    keys->granted_ms = (which & 8) != 0 ? 0 : keys->granted_ms;
 }
 
 void node_back_up(struct qsim *sim, unsigned node)
@@ -120,6 +129,9 @@ static struct keys *keys_now(struct qsim *sim, unsigned node, uint8_t election)
     }
     if (keys->fence != 0 && now > keys->fence_expires_ms) {
         keys->fence = 0;
+    }
+    if (now > keys->meta_expires_ms) {
+        keys->granted_ms = 0;
     }
     return keys;
 }
@@ -191,16 +203,36 @@ static void reply_name(struct call *call, uint8_t name)
     call->r->name = name == NOBODY ? STR("") : str_from(&call->flight->letter, 1);
 }
 
-static void set_fence(struct call *call, uint64_t fence)
+static void reply_holder(struct call *call)
 {
-    call->keys->fence = fence;
-    call->keys->fence_expires_ms = call->now_ms + FENCE_MS;
+    reply_name(call, call->keys->lease);
+    call->r->token = call->t != NULL ? call->t->claim.token : 0;
+    call->r->committed = call->t != NULL;
+}
+
+/* The fence expires a week after the lease ends. */
+static void raise_fence(struct call *call, uint64_t token, int64_t ends_ms)
+{
+    call->keys->fence = token > call->keys->fence ? token : call->keys->fence;
+    call->keys->fence_expires_ms = ends_ms + FENCE_MS;
+}
+
+/* As notice() in history.lua. Of the meta key, the quorum reads only the term. */
+static void note_event(struct call *call)
+{
+    if (call->c->verb != QUORUM_RESIGN) {
+        call->keys->granted_ms = call->c->term_ms;
+    }
+    call->keys->meta_expires_ms = call->now_ms + FENCE_MS + call->c->term_ms;
 }
 
 /* As in loss.lua. */
 static void note_term(struct call *call, int64_t term_ms)
 {
     struct memory *memory = &call->self->memory;
+    if (!memory->has_terms) {
+        return;
+    }
     if (call->now_ms >=
         memory->terms_since_ms + (memory->old_term_ms > 60000 ? memory->old_term_ms : 60000)) {
         memory->terms_since_ms = call->now_ms;
@@ -212,11 +244,6 @@ static void note_term(struct call *call, int64_t term_ms)
 
 static void write_until(struct call *call, uint8_t name, struct quorum_claim claim, int64_t expires_ms)
 {
-    note_term(call, call->c->term_ms);
-    if (call->c->verb == QUORUM_CLAIM || call->c->verb == QUORUM_HANDOVER) {
-        call->keys->granted_ms = call->c->term_ms;
-    }
-    call->keys->ends_ms = expires_ms;
     call->keys->lease = name;
     call->keys->lease_expires_ms = expires_ms;
     call->keys->grant =
@@ -232,6 +259,7 @@ static void write_lease(struct call *call, uint8_t name, struct quorum_claim cla
         until = call->keys->lease_expires_ms;
     }
     check_placed(call->sim, call->node, until - call->now_ms);
+    note_term(call, call->c->term_ms);
     write_until(call, name, claim, until);
 }
 
@@ -294,7 +322,8 @@ static void run_claim(struct call *call)
         write_lease(call, call->flight->candidate, (struct quorum_claim){c->token, c->owner});
         call->keys->grant.claimed = true;
         call->keys->grant.old_fence = former;
-        set_fence(call, c->token);
+        raise_fence(call, c->token, call->keys->lease_expires_ms);
+        note_event(call);
     }
 }
 
@@ -302,17 +331,14 @@ static void run_look(struct call *call)
 {
     const struct quorum_command *c = call->c;
     struct quorum_reply *r = call->r;
-    r->fence = call->f;
     bool final = quorum_marker_matches(&call->self->memory.marker, call->flight->conn->hello.run_id, 0);
     if (call->keys->lease == NOBODY ||
         (c->exact && !final && call->sim->mutation != MUTATION_LOOK_IN_RECOVERY)) {
         r->result = call->amnesiac ? QUORUM_RECOVERING : QUORUM_MISSING;
     } else if (call->keys->lease != call->flight->candidate) {
         r->result = QUORUM_OTHER;
-        r->committed = call->t != NULL;
-        r->token = call->t != NULL ? call->t->claim.token : 0;
         r->left_ms = call->keys->lease_expires_ms - call->now_ms;
-        reply_name(call, call->keys->lease);
+        reply_holder(call);
     } else if (call->t == NULL) {
         r->result = QUORUM_UNCOMMITTED;
     } else {
@@ -321,11 +347,13 @@ static void run_look(struct call *call)
             claim.owner = c->owner;
         }
         r->expires_ms = call->keys->lease_expires_ms;
+        r->replaced = call->t->claim.owner;
         write_lease(call, call->flight->candidate, claim);
-        call->keys->fence_expires_ms = call->now_ms + FENCE_MS;
+        call->keys->fence_expires_ms = call->keys->lease_expires_ms + FENCE_MS;
         r->token = claim.token;
         r->owner = claim.owner;
     }
+    r->fence = r->result == QUORUM_RECOVERING ? 0 : call->f;
 }
 
 static void run_repair(struct call *call)
@@ -338,7 +366,7 @@ static void run_repair(struct call *call)
                  (call->t == NULL && (own || mutation == MUTATION_FORCE_OVER_BARE));
     const struct quorum_marker *marker = &call->self->memory.marker;
     const struct quorum_hello *hello = &call->flight->conn->hello;
-    bool very_nonce = c->nonce != 0 && quorum_marker_matches(marker, hello->run_id, c->nonce);
+    bool very_nonce = c->force && c->nonce != 0 && quorum_marker_matches(marker, hello->run_id, c->nonce);
     /* The floor speaks for what the node has forgotten; the nodes that the leader counted speak against it. */
     uint64_t f = c->force && mutation != MUTATION_FLOOR_STOPS_REPAIR ? call->keys->fence : call->f;
     if (c->token == 0) {
@@ -354,7 +382,7 @@ static void run_repair(struct call *call)
         call->r->fence = call->f;
     } else if (call->keys->lease != NOBODY && !same && !(c->force && lower)) {
         call->r->result = QUORUM_OTHER;
-    } else if (call->amnesiac && !(c->force && very_nonce)) {
+    } else if (call->amnesiac && !very_nonce) {
         call->r->result = QUORUM_RECOVERING;
     } else {
         struct quorum_claim claim = {c->token, c->owner};
@@ -363,7 +391,7 @@ static void run_repair(struct call *call)
         }
         call->sim->counters->repairs++;
         write_lease(call, call->flight->candidate, claim);
-        set_fence(call, f > c->token ? f : c->token);
+        raise_fence(call, c->token, call->keys->lease_expires_ms);
     }
 }
 
@@ -374,7 +402,7 @@ static void run_undo(struct call *call)
     bool named = tenure->exists && tenure->name == call->keys->lease;
     bool brief = call->keys->lease_expires_ms - call->now_ms <= c->term_ms;
     bool ours = (!named && brief) || call->sim->mutation == MUTATION_UNDO_BY_NAME;
-    for (unsigned i = 0; i < c->n_tried && !ours; i++) {
+    for (unsigned i = 0; i < c->n_tried && named && !ours; i++) {
         ours = tenure->claim.token == c->tried[i].token &&
                quorum_owner_equal(tenure->claim.owner, c->tried[i].owner);
     }
@@ -382,9 +410,9 @@ static void run_undo(struct call *call)
                                                         call->flight->conn->hello.run_id, c->nonce);
     call->sim->counters->undos++;
     if (!late && call->keys->lease == call->flight->candidate && ours) {
-        if (call->t != NULL && call->t->claimed && call->keys->fence == call->t->claim.token &&
+        if (named && tenure->claimed && call->keys->fence == tenure->claim.token &&
             call->sim->mutation != MUTATION_UNDO_KEEPS_FENCE) {
-            call->keys->fence = call->t->old_fence;
+            call->keys->fence = tenure->old_fence;
         }
         delete_both(call);
     }
@@ -394,8 +422,8 @@ static void run_resign(struct call *call)
 {
     const struct quorum_command *c = call->c;
     bool theirs = call->keys->lease != call->flight->candidate && call->t == NULL;
-    if (theirs && c->force && c->token + 1 > call->keys->fence) {
-        set_fence(call, c->token + 1);
+    if (theirs && c->force && c->token != 0) {
+        raise_fence(call, c->token + 1, call->now_ms);
     }
     if (call->keys->lease == NOBODY) {
         call->r->result = QUORUM_NONE;
@@ -407,15 +435,40 @@ static void run_resign(struct call *call)
     bool token_fits = c->token == 0 || seen.token == c->token || any;
     if (call->keys->lease != call->flight->candidate || !owner_fits || !token_fits) {
         call->r->result = QUORUM_NO;
-        call->r->token = seen.token;
-        reply_name(call, call->keys->lease);
+        reply_holder(call);
         return;
     }
     call->r->token = seen.token;
     if (seen.token != 0 && (c->owner.clock == 0 || c->force)) {
-        set_fence(call, seen.token + 1 > call->keys->fence ? seen.token + 1 : call->keys->fence);
+        raise_fence(call, seen.token + 1, call->now_ms);
+    }
+    if (seen.token != 0) {
+        note_event(call);
     }
     delete_both(call);
+}
+
+static void replace_lease(struct call *call)
+{
+    const struct quorum_command *c = call->c;
+    struct keys *keys = call->keys;
+    struct tenure_key old = call->t != NULL ? *call->t : (struct tenure_key){0};
+    struct replaced_lease replaced = {
+        .name = keys->lease,
+        .expires_ms = keys->lease != NOBODY ? keys->lease_expires_ms : 0,
+        .claim = old.claim,
+        .claimed = old.claimed,
+        .old_fence = old.old_fence,
+    };
+    int64_t until = call->now_ms + c->term_ms;
+    note_term(call, c->term_ms);
+    write_until(call, call->flight->candidate, (struct quorum_claim){c->token, c->owner},
+                replaced.expires_ms > until ? replaced.expires_ms : until);
+    keys->grant.n_replaced = old.n_replaced < QSIM_REPLACED ? old.n_replaced + 1 : QSIM_REPLACED;
+    keys->grant.replaced[0] = replaced;
+    memcpy(&keys->grant.replaced[1], old.replaced, (QSIM_REPLACED - 1) * sizeof replaced);
+    raise_fence(call, c->token, keys->lease_expires_ms);
+    note_event(call);
 }
 
 static void run_handover(struct call *call)
@@ -433,25 +486,13 @@ static void run_handover(struct call *call)
         call->r->result = QUORUM_RECOVERING;
     } else if (!fits) {
         call->r->result = QUORUM_NO;
-        call->r->token = seen.token;
-        reply_name(call, keys->lease);
+        reply_holder(call);
     } else if (too_low(call)) {
         call->r->result = QUORUM_LOW;
         call->r->fence = call->f;
     } else {
-        uint8_t old = keys->lease;
-        int64_t old_expires = old != NOBODY ? keys->lease_expires_ms : 0;
-        int64_t until = call->now_ms + c->term_ms;
-        write_until(call, call->flight->candidate, (struct quorum_claim){c->token, c->owner},
-                    old_expires > until ? old_expires : until);
-        keys->grant.replaced = true;
-        keys->grant.old_lease = old;
-        keys->grant.old_committed = seen.token != 0;
-        keys->grant.old_claim = seen;
-        keys->grant.old_expires_ms = old_expires;
-        set_fence(call, c->token);
-        call->r->token = seen.token;
-        reply_name(call, old);
+        reply_holder(call);
+        replace_lease(call);
     }
 }
 
@@ -469,9 +510,15 @@ static void run_restore(struct call *call)
     struct tenure_key t = *call->t;
     delete_both(call);
     call->sim->counters->restores++;
-    if (t.replaced && t.old_lease != NOBODY && call->now_ms <= t.old_expires_ms) {
-        write_until(call, t.old_lease, t.old_claim, t.old_expires_ms);
-        call->keys->grant.exists = t.old_committed;
+    const struct replaced_lease *old = &t.replaced[0];
+    if (t.n_replaced > 0 && old->name != NOBODY && call->now_ms < old->expires_ms) {
+        struct tenure_key *grant = &call->keys->grant;
+        write_until(call, old->name, old->claim, old->expires_ms);
+        grant->exists = old->claim.token != 0;
+        grant->claimed = old->claimed;
+        grant->old_fence = old->old_fence;
+        grant->n_replaced = t.n_replaced - 1;
+        memcpy(grant->replaced, &t.replaced[1], grant->n_replaced * sizeof *old);
     }
 }
 
@@ -481,14 +528,17 @@ static void run_restore_expiry(struct call *call)
         call->sim->counters->expiries_put_back++;
         call->keys->lease_expires_ms = call->c->expires_ms;
         call->keys->grant.expires_ms = call->c->expires_ms;
+        if (call->c->expires_ms <= call->now_ms) {
+            delete_both(call);
+        }
     }
 }
 
 static void run_read(struct call *call)
 {
     const struct keys *keys = call->keys;
-    call->r->fence = call->f;
-    call->r->raw_fence = keys->fence;
+    call->r->fence = call->c->exact ? call->f : 0;
+    call->r->raw_fence = call->c->exact ? keys->fence : 0;
     bool forgot = call->c->exact && call->amnesiac && call->t == NULL;
     if (keys->lease == NOBODY || forgot) {
         call->r->result = forgot ? QUORUM_RECOVERING : QUORUM_NONE;
@@ -499,7 +549,7 @@ static void run_read(struct call *call)
     reply_name(call, keys->lease);
     call->r->left_ms = keys->lease_expires_ms - call->now_ms;
     if (call->c->exact) {
-        call->r->token = call->t != NULL ? call->t->claim.token : 0;
+        reply_holder(call);
         call->r->owner = call->t != NULL ? call->t->claim.owner : (struct quorum_owner){0};
     } else {
         call->r->token = t->exists && t->name == keys->lease ? t->claim.token : 0;
@@ -512,11 +562,11 @@ static void reply_node(struct call *call)
 {
     const struct memory *memory = &call->self->memory;
     call->r->marker = memory->marker;
-    call->r->evicted = memory->evicted;
+    call->r->evicted = call->c->verb != QUORUM_NODE_RAISE && memory->evictions != call->self->evictions;
     call->r->holdoff = memory->holdoff;
     call->r->synced_ms = memory->synced_ms;
-    call->r->recent_term_ms =
-        memory->old_term_ms > memory->new_term_ms ? memory->old_term_ms : memory->new_term_ms;
+    int64_t recent_ms = memory->old_term_ms > memory->new_term_ms ? memory->old_term_ms : memory->new_term_ms;
+    call->r->recent_term_ms = memory->has_terms ? recent_ms : memory->max_term_ms;
     call->r->floor = memory->floor;
     call->r->ceiling = memory->ceiling;
     call->r->max_term_ms = memory->max_term_ms;
@@ -536,16 +586,32 @@ static void raise_numbers(struct call *call)
     memory->max_term_ms = c->max_term_ms > memory->max_term_ms ? c->max_term_ms : memory->max_term_ms;
 }
 
+static void note_sync(struct call *call)
+{
+    struct memory *memory = &call->self->memory;
+    if (!memory->has_terms) {
+        memory->has_terms = true;
+        memory->terms_since_ms = call->now_ms;
+        memory->old_term_ms = memory->max_term_ms;
+    }
+    note_term(call, 0);
+    memory->synced_ms = call->now_ms;
+}
+
 static void run_node(struct call *call)
 {
     const struct quorum_command *c = call->c;
     struct memory *memory = &call->self->memory;
+    memory->has_evictions |= c->verb != QUORUM_NODE_RAISE && call->self->evictions == 0;
     if (c->verb == QUORUM_NODE_MARK) {
         bool very = quorum_marker_equal(&memory->marker, &c->marker_old);
         if (very || call->sim->mutation == MUTATION_MARK_ANYTHING) {
             raise_numbers(call);
             call->sim->counters->readmissions += c->marker.nonce == 0 && memory->marker.nonce != 0 ? 1 : 0;
-            memory->evicted &= c->marker.nonce == 0 || c->marker.nonce == memory->marker.nonce;
+            if (c->marker.nonce != 0 && !quorum_marker_equal(&c->marker, &memory->marker)) {
+                memory->has_evictions = true; /* a new recovery covers all evictions so far */
+                memory->evictions = call->self->evictions;
+            }
             memory->holdoff = c->holdoff != NULL ? *c->holdoff : memory->holdoff;
             memory->marker = c->marker;
         } else {
@@ -554,11 +620,12 @@ static void run_node(struct call *call)
     } else if (c->verb == QUORUM_NODE_RAISE) {
         if (call->amnesiac) {
             call->r->result = QUORUM_RECOVERING;
-        } else {
-            raise_numbers(call);
-            note_term(call, 0);
-            memory->synced_ms = call->now_ms;
+            return;
         }
+        if (call->sim->n_nodes == 1) {
+            note_sync(call);
+        }
+        raise_numbers(call);
     }
     reply_node(call);
 }
@@ -618,7 +685,7 @@ static void run_verb(struct call *call)
         break;
     case QUORUM_TERM:
         call->r->max_term_ms = call->keys->granted_ms;
-        call->r->expires_ms = call->keys->fence != 0 ? call->keys->ends_ms : -1;
+        call->r->expires_ms = call->keys->fence != 0 ? call->keys->fence_expires_ms - FENCE_MS : -1;
         break;
     case QUORUM_NODE_SCAN:
         run_scan(call);
@@ -634,7 +701,7 @@ void node_execute(struct qsim *sim, struct flight *flight)
     unsigned node = flight->conn->stale ? FORMER_PRIMARY : flight->conn->node;
     struct node_model *self = &sim->nodes[node];
     const struct quorum_command *c = &flight->copy;
-    flight->reply = (struct quorum_reply){.result = QUORUM_OK};
+    flight->reply = (struct quorum_reply){.result = QUORUM_OK, .left_ms = -1};
     flight->name = NOBODY;
     sim->counters->commands++;
     sim->counters->stale_commands += flight->conn->stale;
@@ -656,7 +723,7 @@ void node_execute(struct qsim *sim, struct flight *flight)
         .r = &flight->reply,
     };
     if (flight->copy.names != NULL) {
-        call.amnesiac |= self->memory.evicted && sim->mutation != MUTATION_EVICTION_POLLED;
+        call.amnesiac |= has_evicted(self) && sim->mutation != MUTATION_EVICTION_POLLED;
         call.keys = keys_now(sim, node, flight->election);
         call.t = counted(sim, call.keys);
         call.f = call.keys->fence > self->memory.floor ? call.keys->fence : self->memory.floor;

@@ -78,6 +78,18 @@ struct event {
 
 /* --- Nodes --- */
 
+/* The length of a chain of handovers, without a renewal in between, that the model can roll back. */
+#define QSIM_REPLACED 4
+
+/* A lease that a handover replaced. */
+struct replaced_lease {
+    uint8_t name; /* NOBODY: there was none */
+    int64_t expires_ms;
+    struct quorum_claim claim; /* token 0 if the lease was uncommitted */
+    bool claimed;
+    uint64_t old_fence;
+};
+
 struct tenure_key {
     bool exists;
     uint8_t name;
@@ -85,12 +97,8 @@ struct tenure_key {
     int64_t expires_ms;
     bool claimed; /* and not written since: old_fence was the fence before */
     uint64_t old_fence;
-    /* What a handover replaced. */
-    bool replaced;
-    uint8_t old_lease; /* NOBODY: there was none */
-    bool old_committed;
-    struct quorum_claim old_claim;
-    int64_t old_expires_ms;
+    unsigned n_replaced;
+    struct replaced_lease replaced[QSIM_REPLACED]; /* the latest first */
 };
 
 struct keys {
@@ -100,7 +108,7 @@ struct keys {
     uint64_t fence;
     int64_t fence_expires_ms;
     int64_t granted_ms; /* the term of the last grant */
-    int64_t ends_ms;    /* of the last lease */
+    int64_t meta_expires_ms;
 };
 
 struct memory {
@@ -109,8 +117,10 @@ struct memory {
     uint64_t floor;
     uint64_t ceiling;
     int64_t max_term_ms;
-    bool evicted;           /* since the last new nonce */
-    int64_t terms_since_ms; /* see loss.lua */
+    bool has_evictions;
+    uint64_t evictions; /* the stored copy of the server's counter */
+    bool has_terms;     /* see loss.lua */
+    int64_t terms_since_ms;
     int64_t old_term_ms;
     int64_t new_term_ms;
     int64_t synced_ms;
@@ -124,6 +134,7 @@ struct node_model {
     bool replica;
     bool evicts;
     bool promoted;
+    uint64_t evictions;    /* since the process started */
     int64_t loss_ms;       /* in a cluster: when an agent first saw this server after its promotion, or 0 */
     int64_t stopped_until; /* SIGSTOP: nothing runs, connections stay */
     int64_t failing_until; /* OOM, LOADING and the like */
@@ -475,7 +486,7 @@ void node_boot(struct qsim *sim, unsigned node, enum memory_fate fate);
 void node_die(struct qsim *sim, unsigned node);
 void node_execute(struct qsim *sim, struct flight *flight);
 void node_flush(struct qsim *sim, unsigned node);
-/* Evicts the lease, tenure and fence of an election: bits 0, 1 and 2 of `which`. */
+/* Evicts the lease, grant, fence and meta keys of an election: bits 0 to 3 of `which`. */
 void node_evict(struct qsim *sim, unsigned node, uint8_t election, unsigned which);
 /* A first replica comes, or a backup, which is one for its server: the replication has another id from now on. */
 void node_back_up(struct qsim *sim, unsigned node);

@@ -23,6 +23,7 @@ void replication_promote(struct qsim *sim, int64_t linger_us)
     primary->replication = primary->run;
     primary->promoted = true;
     primary->loss_ms = 0;
+    primary->evictions = 0;
     sim->counters->blank_promotions += primary->memory.marker.exists ? 0 : 1;
     for (struct conn *conn = sim->conns; conn != NULL; conn = conn->all) {
         if (conn->stale) {

@@ -816,65 +816,70 @@ static void s25_stalled_node_is_reported(struct stage *stage)
 struct scenario {
     const char *name;
     void (*act)(struct stage *stage);
-    bool single; /* on one node */
+    bool single;       /* on one node */
+    unsigned variants; /* 0 means 1 */
 };
 
 #define SCENARIO(name) {#name, name}
-static const struct scenario scenarios[] = {SCENARIO(s01_slow_undo_hits_the_winner),
-                                            SCENARIO(s01_silent_node_is_undone_later),
-                                            SCENARIO(s02_death_between_sets_and_claims),
-                                            SCENARIO(s03_campaign_in_the_middle_of_a_handover),
-                                            SCENARIO(s03_handover_from_who_only_stands),
-                                            SCENARIO(s03_two_agents_one_name),
-                                            SCENARIO(s03_elected_by_a_handover_that_fails),
-                                            SCENARIO(s03_higher_token_on_the_fastest_node),
-                                            SCENARIO(s03_tokens_differ_beside_a_silent_node),
-                                            SCENARIO(s03_no_claim_has_a_majority),
-                                            SCENARIO(s04_late_extension_elsewhere),
-                                            SCENARIO(s05_set_on_a_recovering_node),
-                                            SCENARIO(s06_five_milliseconds_left),
-                                            SCENARIO(s07_handover_on_a_minority),
-                                            SCENARIO(s08_fences_above_a_lagging_clock),
-                                            SCENARIO(s08_a_token_is_accepted_once),
-                                            SCENARIO(s09_empty_one_after_the_other),
-                                            SCENARIO(s09_leader_outlives_all_restarts),
-                                            SCENARIO(s10_transient_leases_around_a_leader),
-                                            SCENARIO(s11_repair_after_a_resignation),
-                                            SCENARIO(s11_a_claim_under_way_is_not_completed),
-                                            SCENARIO(s11_repair_of_an_emptied_node),
-                                            SCENARIO(s11_repair_over_a_bare_lease),
-                                            SCENARIO(s12_death_after_round_one),
-                                            SCENARIO(s12_death_between_claims),
-                                            SCENARIO(s13_commands_on_a_dead_connection),
-                                            SCENARIO(s14_failover_without_the_last_writes),
-                                            SCENARIO(s14_flushed_and_not_noticed),
-                                            SCENARIO(s15_two_empty_one_remembers),
-                                            SCENARIO(s15_all_restart_with_memory),
-                                            SCENARIO(s15_all_empty_and_the_leader_is_known),
-                                            SCENARIO(s16_suspended_longer_than_a_term),
-                                            SCENARIO(s17_resignation_overtakes_a_claim),
-                                            SCENARIO(s17_late_resignation_and_handover),
-                                            SCENARIO(s18_clock_steps),
-                                            SCENARIO(s18_eviction_is_unfit),
-                                            SCENARIO(s18_flushed_again_and_again),
-                                            SCENARIO(s18_errors_of_one_node),
-                                            SCENARIO(s19_foreign_agents),
-                                            SCENARIO(s19_leader_extends_at_a_foreign_agent),
-                                            SCENARIO(s20_shorter_extension_unanswered),
-                                            SCENARIO(s21_twenty_candidates),
-                                            SCENARIO(s22_unprovable_tenure_ends),
-                                            SCENARIO(s23_told_elsewhere_meanwhile),
-                                            SCENARIO(s23_told_by_two_nodes),
-                                            SCENARIO(s23_given_back_on_two_nodes),
-                                            SCENARIO(s25_stalled_node_is_reported),
+static const struct scenario scenarios[] = {
+    SCENARIO(s01_slow_undo_hits_the_winner),
+    SCENARIO(s01_silent_node_is_undone_later),
+    SCENARIO(s02_death_between_sets_and_claims),
+    SCENARIO(s03_campaign_in_the_middle_of_a_handover),
+    SCENARIO(s03_handover_from_who_only_stands),
+    SCENARIO(s03_two_agents_one_name),
+    SCENARIO(s03_elected_by_a_handover_that_fails),
+    SCENARIO(s03_higher_token_on_the_fastest_node),
+    SCENARIO(s03_tokens_differ_beside_a_silent_node),
+    SCENARIO(s03_no_claim_has_a_majority),
+    SCENARIO(s04_late_extension_elsewhere),
+    SCENARIO(s05_set_on_a_recovering_node),
+    SCENARIO(s06_five_milliseconds_left),
+    SCENARIO(s07_handover_on_a_minority),
+    SCENARIO(s08_fences_above_a_lagging_clock),
+    SCENARIO(s08_a_token_is_accepted_once),
+    SCENARIO(s09_empty_one_after_the_other),
+    SCENARIO(s09_leader_outlives_all_restarts),
+    SCENARIO(s10_transient_leases_around_a_leader),
+    SCENARIO(s11_repair_after_a_resignation),
+    SCENARIO(s11_a_claim_under_way_is_not_completed),
+    SCENARIO(s11_repair_of_an_emptied_node),
+    SCENARIO(s11_repair_over_a_bare_lease),
+    SCENARIO(s12_death_after_round_one),
+    SCENARIO(s12_death_between_claims),
+    SCENARIO(s13_commands_on_a_dead_connection),
+    SCENARIO(s14_failover_without_the_last_writes),
+    SCENARIO(s14_flushed_and_not_noticed),
+    SCENARIO(s15_two_empty_one_remembers),
+    SCENARIO(s15_all_restart_with_memory),
+    SCENARIO(s15_all_empty_and_the_leader_is_known),
+    SCENARIO(s16_suspended_longer_than_a_term),
+    SCENARIO(s17_resignation_overtakes_a_claim),
+    SCENARIO(s17_late_resignation_and_handover),
+    SCENARIO(s18_clock_steps),
+    SCENARIO(s18_eviction_is_unfit),
+    SCENARIO(s18_flushed_again_and_again),
+    SCENARIO(s18_errors_of_one_node),
+    SCENARIO(s19_foreign_agents),
+    SCENARIO(s19_leader_extends_at_a_foreign_agent),
+    SCENARIO(s20_shorter_extension_unanswered),
+    SCENARIO(s21_twenty_candidates),
+    SCENARIO(s22_unprovable_tenure_ends),
+    SCENARIO(s23_told_elsewhere_meanwhile),
+    SCENARIO(s23_told_by_two_nodes),
+    SCENARIO(s23_given_back_on_two_nodes),
+    SCENARIO(s25_stalled_node_is_reported),
+    {"s26_ended_lease_stays_ended", s26_ended_lease_stays_ended, false, ENDED_VARIANTS},
+    {"s26_ended_lease_on_one_node", s26_ended_lease_stays_ended, true, ENDED_SINGLE_VARIANTS},
 #define SINGLE(name) {#name, name, true},
-                                            HOLDOFF_SCENARIOS(SINGLE)
+    HOLDOFF_SCENARIOS(SINGLE)
 #undef SINGLE
 };
 
-static void act(struct qsim *sim, const struct scenario *scenario, enum mutation mutation, bool tracing)
+static void act_variant(struct qsim *sim, const struct scenario *scenario, unsigned variant,
+                        enum mutation mutation, bool tracing)
 {
-    struct stage stage = {.sim = sim};
+    struct stage stage = {.sim = sim, .variant = variant};
     trace_reset(sim->trace, tracing);
     qsim_begin(sim, 1, mutation, true);
     sim->directed = true;
@@ -905,6 +910,15 @@ static void act(struct qsim *sim, const struct scenario *scenario, enum mutation
     for (unsigned i = 0; i < stage.n_asks; i++) {
         mem_free(stage.asks[i]);
     }
+}
+
+/* Stops at the first variant that fails. */
+static void act(struct qsim *sim, const struct scenario *scenario, enum mutation mutation, bool tracing)
+{
+    unsigned variant = 0;
+    do {
+        act_variant(sim, scenario, variant, mutation, tracing);
+    } while (++variant < scenario->variants && !trace_failed(sim->trace));
 }
 
 bool scenarios_run(struct qsim *sim, const char *only, bool tracing)

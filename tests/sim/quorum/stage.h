@@ -18,6 +18,7 @@ struct stage {
     struct qsim *sim;
     struct ask *asks[ASKS_MAX];
     unsigned n_asks;
+    unsigned variant; /* of a scenario that is a table of cases */
 };
 
 #define EXPECT(stage, condition)                                                                    \
@@ -56,6 +57,11 @@ void stage_set_foreign(struct stage *stage, unsigned node);
 void stage_delete_lease(struct stage *stage, unsigned node, unsigned name);
 void stage_restart(struct stage *stage, unsigned node, enum memory_fate fate);
 enum quorum_node_state stage_state(struct stage *stage, unsigned agent, unsigned node);
+
+/* scenarios_ended.c: the first variants also run on one node. */
+#define ENDED_VARIANTS        126
+#define ENDED_SINGLE_VARIANTS 54
+void s26_ended_lease_stays_ended(struct stage *stage);
 
 /* scenarios_holdoff.c: these run on one node. */
 #define HOLDOFF_SCENARIOS(SCENARIO)             \

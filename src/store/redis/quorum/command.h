@@ -232,7 +232,7 @@ const char *quorum_verb_name(enum quorum_verb verb); /* returns the metric label
  *   -> NO name, token: the lease does not match
  *
  * HANDOVER (candidate, token, owner, from, expect): Replaces the current lease with a committed lease for the
- * candidate, and sets the fence to the token. The new grant saves the old lease, grant and expiry, for
+ * candidate, and sets the fence to the token. The new grant saves the old lease, T and expiry, for
  * UNDO_HANDOVER. The TTL is term_ms, or the old lease's remaining TTL if that is longer.
  *
  * HANDOVER has three optional conditions. names.from must be the holder, expect.token must be T's token, and
@@ -279,8 +279,9 @@ const char *quorum_verb_name(enum quorum_verb verb); /* returns the metric label
  * NODE_RAISE (ceiling, max_term_ms): Raises both to at least the given values.
  *   -> OK ceiling, max_term_ms (the current values); RECOVERING
  *
- * NODE_SCAN (cursor): Returns one page of the elections that have a grant. A scan starts with cursor 0 and
- * ends when the returned cursor is 0. It lists every election that existed throughout, some possibly twice.
+ * NODE_SCAN (cursor): Returns one page of the elections that have a grant or, depending on the key layout, a
+ * lease. A scan starts with cursor 0 and ends when the returned cursor is 0. It lists every election that had
+ * both throughout, some possibly twice.
  *   -> OK cursor, elections, n_elections
  */
 struct quorum_command {
