@@ -102,6 +102,11 @@ static void only_the_leader_writes_a_checkpoint(void **state)
     assert_int_equal(set_checkpoint(b, "A", token, "z"), EA_OK);
     assert_int_equal(set_checkpoint(b, "A", 0, "y"), EA_OK);
     expect_str(get_checkpoint(b).info.checkpoint, "y");
+    assert_int_equal(bench_resign(b, "e", "A", token).err, EA_OK);
+    uint64_t next = bench_campaign(b, "e", "A", TERM_MS).lease.token;
+    assert_int_equal(set_checkpoint(b, "A", token, "delayed"), EA_HELD);
+    assert_int_equal(set_checkpoint(b, "A", next, "second lease"), EA_OK);
+    expect_str(get_checkpoint(b).info.checkpoint, "second lease");
 }
 
 static void a_checkpoint_outlives_its_lease(void **state)

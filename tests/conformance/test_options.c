@@ -51,6 +51,21 @@ static void who_names_options_first_sets_them(void **state)
     expect_options(&info.info.options, &first_named);
 }
 
+/* On Redis, the other workers receive the metadata without the options. */
+static void every_worker_reports_the_options_of_a_leader_with_metadata(void **state)
+{
+    struct bench *b = *state;
+    struct election_request request = bench_question(b, OP_CAMPAIGN, "e", "A");
+    request.options = first_named;
+    request.metadata = STR("10.0.0.1");
+    assert_true(bench_ask(b, request).elected);
+    (void)bench_event(b, 1);
+    for (unsigned i = 0; i < b->workers; i++) {
+        struct answer lost = campaign(b, "B", NULL);
+        expect_options(&lost.lease.options, &first_named);
+    }
+}
+
 static void an_election_of_which_nobody_names_options_has_none(void **state)
 {
     struct bench *b = *state;
@@ -135,6 +150,7 @@ struct suite suite_options(void)
 {
     static const struct CMUnitTest tests[] = {
         BENCH_TEST(who_names_options_first_sets_them),
+        BENCH_TEST(every_worker_reports_the_options_of_a_leader_with_metadata),
         BENCH_TEST(an_election_of_which_nobody_names_options_has_none),
         BENCH_TEST(who_loses_may_be_the_first_to_name_them),
         BENCH_TEST(a_new_leader_is_told_them_however_it_came_to_lead),

@@ -42,10 +42,29 @@ static void elections_that_nobody_uses_ask_nothing_of_the_servers(void **state)
     }
 }
 
+static void a_renewal_does_not_overtake_a_resignation_to_join_a_batch(void **state)
+{
+    struct bench *b = *state;
+    bench_restart(b, 1);
+    (void)bench_campaign(b, "e", "A", 60000);
+    (void)bench_campaign(b, "f", "A", 60000);
+    const struct election_request requests[] = {
+        bench_question(b, OP_RENEW, "f", "A"),
+        bench_question(b, OP_RESIGN, "e", "A"),
+        bench_question(b, OP_RENEW, "e", "A"),
+    };
+    struct answer answers[ARRAY_LENGTH(requests)];
+    bench_ask_many(b, requests, answers, ARRAY_LENGTH(requests));
+    assert_int_equal(answers[0].err, EA_OK);
+    assert_int_equal(answers[1].err, EA_OK);
+    assert_int_equal(answers[2].err, EA_NOT_FOUND);
+}
+
 struct suite suite_servers(void)
 {
     static const struct CMUnitTest tests[] = {
         BENCH_TEST(elections_that_nobody_uses_ask_nothing_of_the_servers),
+        BENCH_TEST(a_renewal_does_not_overtake_a_resignation_to_join_a_batch),
     };
     return (struct suite){tests, ARRAY_LENGTH(tests)};
 }

@@ -60,19 +60,20 @@ def test_the_leader_replaces_a_checkpoint_from_a_host_with_a_wrong_clock(agents,
     assert read(agent) == "today"
 
 
-@pytest.mark.parametrize("tenure, version, accepted", [
-    ("5 1 a", "5 2", False),  # a later leader has written since the writer read the checkpoint
-    ("7 1 b", "7 2", False),  # the writer read the later checkpoint, but a later leader holds the lease
-    (None, "7 2", False),  # the same, and the later leader has resigned
-    ("5 1 a", "7 2", True),
+@pytest.mark.parametrize("tenure, writer, version, accepted", [
+    ("5 1 a", 5, "5 2", False),  # a later leader has written since the writer read the checkpoint
+    ("7 1 b", 5, "7 2", False),  # the writer read the later checkpoint, but a later leader holds the lease
+    (None, 5, "7 2", False),  # the same, and the later leader has resigned
+    ("9 1 b", 7, "7 2", False),  # a later leader holds the lease, and has not written yet
+    ("5 1 a", 5, "7 2", True),
 ])
-def test_redis_rejects_the_checkpoint_of_a_former_leader(redis, tenure, version, accepted):
+def test_redis_rejects_the_checkpoint_of_a_former_leader(redis, tenure, writer, version, accepted):
     script = "local call = redis.call\n" + (pathlib.Path(__file__).parents[2] / "src/store/redis/schema/scripts/checkpoint.lua").read_text()
     redis.call("SET", "checkpoint", "7 1 stored")
     if tenure:
         redis.call("SET", "tenure", tenure)
     with contextlib.nullcontext() if accepted else pytest.raises(Exception, match="a newer lease or checkpoint exists"):
-        redis.call("EVAL", script, 2, "checkpoint", "tenure", f"{version} written", 5)
+        redis.call("EVAL", script, 2, "checkpoint", "tenure", f"{version} written", writer)
     assert redis.call("GET", "checkpoint") == (f"{version} written" if accepted else "7 1 stored")
 
 

@@ -170,7 +170,7 @@ void compare_replies(struct script_test *test, const struct script_call *call)
 /* Depending on the key layout, a scan finds lease keys or grant keys. Every committed lease has both. */
 static void check_scan(struct script_test *test, const char *source, unsigned listed)
 {
-    for (uint8_t election = 0; election < test->sim->n_elections; election++) {
+    for (uint8_t election = 0; election < (uint8_t)test->sim->n_elections; election++) {
         const struct keys *keys = model_keys(test, election);
         bool is_listed = (listed >> election & 1) != 0;
         if (is_listed ? keys->lease == NOBODY && !keys->grant.exists
@@ -315,7 +315,7 @@ static void compare_node_key(struct script_test *test)
 
 void compare_state(struct script_test *test)
 {
-    for (uint8_t election = 0; election < test->sim->n_elections; election++) {
+    for (uint8_t election = 0; election < (uint8_t)test->sim->n_elections; election++) {
         for (unsigned i = 0; i < ELECTION_KEYS; i++) {
             struct str key = ELECTION_KEY(test, election_keys[i], election);
             resp_command(&test->out, election_keys[i] == REDIS_KEY_META
@@ -331,7 +331,7 @@ void compare_state(struct script_test *test)
     for (size_t i = 0; i < ARRAY_LENGTH(node_fields); i++) {
         resp_add(&test->out, str_of(node_fields[i]));
     }
-    for (uint8_t election = 0; election < test->sim->n_elections; election++) {
+    for (uint8_t election = 0; election < (uint8_t)test->sim->n_elections; election++) {
         for (unsigned i = 0; i < ELECTION_KEYS; i++) {
             compare_key(test, election, election_keys[i]);
         }

@@ -89,7 +89,7 @@ static void evict(struct script_test *test, uint8_t election)
     unsigned which = (unsigned)rng_below(&sim->rng, 1 << ELECTION_KEYS);
     STEP_NOTE(test, "the server evicts the keys %#x of e%u", which, election);
     node_evict(sim, 0, election, which);
-    for (uint8_t e = 0; e < sim->n_elections; e++) {
+    for (uint8_t e = 0; e < (uint8_t)sim->n_elections; e++) {
         for (unsigned i = 0; i < ELECTION_KEYS; i++) {
             int64_t ms = expiry_ms(model_keys(test, e), i);
             if (ms == node_ms(sim, 0)) { /* PEXPIREAT cannot set this time */
@@ -104,7 +104,7 @@ static void evict(struct script_test *test, uint8_t election)
     (void)connection_call(test, RESP_ARGV(STR("CONFIG"), STR("SET"), STR("maxmemory"), STR("1")));
     (void)connection_call(test, RESP_ARGV(STR("CONFIG"), STR("SET"), STR("maxmemory"), STR("0")));
     sim->nodes[0].evictions = evicted_keys(test); /* includes keys that the model does not have */
-    for (uint8_t e = 0; e < sim->n_elections; e++) {
+    for (uint8_t e = 0; e < (uint8_t)sim->n_elections; e++) {
         for (unsigned i = 0; i < ELECTION_KEYS; i++) {
             int64_t ms = expiry_ms(model_keys(test, e), i);
             if (ms != 0) {

@@ -140,6 +140,24 @@ void s24_second_loss(struct stage *stage)
     EXPECT(stage, wins(stage, 0, B, LONG_MS));
 }
 
+/* The stored lease expires between the two losses, but the renewal that the first one lost is still valid. */
+void s24_second_loss_in_a_long_term(struct stage *stage)
+{
+    uint64_t token = stage_crown(stage, 0, L, HUGE_MS);
+    replication_sync(stage->sim);
+    stage_run(stage, 4 * MINUTE_MS);
+    EXPECT(stage, renews(stage, HUGE_MS, token));
+    replication_promote(stage->sim, 0);
+    restart_agents(stage);
+    stage_run(stage, 2 * MINUTE_MS + 10000);
+    stage_restart(stage, 0, MEMORY_KEPT);
+    stage_run(stage, 2 * MINUTE_MS + 10000);
+    EXPECT(stage, wins(stage, 1, B, SHORT_MS));
+    EXPECT(stage, !wins(stage, 0, B, SHORT_MS));
+    stage_run(stage, 8 * MINUTE_MS + 6000);
+    EXPECT(stage, wins(stage, 0, B, SHORT_MS));
+}
+
 /* The node is a cluster slot, and the replica has received nothing since before the slot's first use. */
 static void promote_blank_replica(struct stage *stage)
 {

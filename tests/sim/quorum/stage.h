@@ -73,6 +73,7 @@ void s26_ended_lease_stays_ended(struct stage *stage);
     SCENARIO(s24_configured_holdoff)            \
     SCENARIO(s24_agents_restart)                \
     SCENARIO(s24_second_loss)                   \
+    SCENARIO(s24_second_loss_in_a_long_term)    \
     SCENARIO(s24_unnoticed_holdoff)             \
     SCENARIO(s24_first_grant_of_a_slot_is_lost) \
     SCENARIO(s24_slot_is_first_used_much_later) \

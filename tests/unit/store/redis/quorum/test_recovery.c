@@ -11,6 +11,8 @@ struct memory {
     uint64_t ceiling;
     int64_t max_term_ms;
     bool mute; /* refuses to tell its elections */
+    const struct quorum_election *elections;
+    size_t n_elections;
 };
 
 /* Answers every command about nodes that is under way, as long as there are some. */
@@ -28,8 +30,10 @@ static void serve(struct rig *rig, struct memory *memory)
                 continue; /* the test's */
             }
             more = true;
-            if (command->verb == QUORUM_NODE_SCAN) { /* no election is known */
-                rig_reply(rig, i, memory[i].mute ? R(FAILED, ) : R(OK, .cursor = 0));
+            if (command->verb == QUORUM_NODE_SCAN) {
+                struct quorum_reply page =
+                    R(OK, .elections = memory[i].elections, .n_elections = memory[i].n_elections);
+                rig_reply(rig, i, memory[i].mute ? R(FAILED, ) : page);
                 continue;
             }
             struct memory *m = &memory[i];
@@ -289,6 +293,36 @@ static void a_node_that_comes_back_empty_gets_the_floor_and_counts_again_in_seco
     pass_ms(rig, memory, 600);
     assert_int_equal(state_of(rig, 2), QUORUM_NODE_READY);
     assert_int_equal(rig->marker[2].nonce, 0);
+    rig_free(rig);
+}
+
+static void each_recovery_reads_every_election_of_every_kind_once(void **state)
+{
+    static const struct quorum_election elections[] = {{STR_INIT("default"), STR_INIT("e")},
+                                                       {STR_INIT("jobs"), STR_INIT("e")},
+                                                       {STR_INIT("default"), STR_INIT("f")}};
+    struct memory memory[3];
+    struct rig *rig = rig_served(memory);
+    for (unsigned i = 0; i < 2; i++) {
+        memory[i].elections = elections;
+        memory[i].n_elections = 3;
+    }
+    for (unsigned round = 0; round < 2; round++) {
+        memory[2] = (struct memory){0};
+        restart(rig, 2, true);
+        for (int ms = 0; ms < 2 * RIG_TIMEOUT_MS && rig->n_out[0] == 0; ms += 50) {
+            pass_ms(rig, memory, 50);
+        }
+        for (unsigned i = 0; i < 3; i++) {
+            const struct quorum_names *names = rig_expect(rig, 0, QUORUM_READ)->names;
+            assert_true(str_eq(names->kind, elections[i].kind) &&
+                        str_eq(names->election, elections[i].election));
+            assert_int_equal(state_of(rig, 2), QUORUM_NODE_RECOVERING);
+            rig_exchange(rig, 0, 2, QUORUM_READ, R(NONE, ));
+        }
+        pass_ms(rig, memory, 500);
+        assert_int_equal(state_of(rig, 2), QUORUM_NODE_READY);
+    }
     rig_free(rig);
 }
 
@@ -606,6 +640,7 @@ int main(void)
         cmocka_unit_test(a_fresh_deployment_outlives_the_loss_of_a_final_marker),
         cmocka_unit_test(the_fault_fresh_when_quorum_forgets_who_remembers),
         cmocka_unit_test(a_node_that_comes_back_empty_gets_the_floor_and_counts_again_in_seconds),
+        cmocka_unit_test(each_recovery_reads_every_election_of_every_kind_once),
         cmocka_unit_test(where_nobody_can_tell_what_runs_the_longest_term_is_waited_for),
         cmocka_unit_test(a_backup_or_a_first_replica_changes_nothing),
         cmocka_unit_test(the_fault_final_with_floor_does_not_wait),

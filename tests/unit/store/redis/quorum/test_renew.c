@@ -55,6 +55,11 @@ static void a_tenure_runs_until_its_last_extension_is_over(void **state)
         extend_on_all(rig, 900);
         assert_int_equal(runs_for_ms(rig, 900), valid_ms);
     }
+    struct ask shorter = {.request.term_ms = RIG_TERM_MS / 10};
+    rig_extend(rig, &shorter, "a", 900);
+    rig_exchange(rig, 0, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = looked(rig, 0)));
+    assert_int_equal(shorter.request.err, EA_OK);
+    assert_int_equal(runs_for_ms(rig, 900), valid_ms);
     rig_advance_ms(rig, valid_ms);
     assert_in_range(runs_for_ms(rig, 900), 0, 1);
     rig_advance_ms(rig, 2);
