@@ -548,6 +548,9 @@ void merge_on_read(struct merge *merge, struct merge_now now, struct merge_item 
         item->read_at = mono_add_ms(now.mono, CONFIRM_WAIT_MS);
     } else if (!decided || item->pending != NULL) {
         item->read_at = mono_add_ms(now.mono, RETRY_MS);
+    } else if (item->has_leader && !mono_before(now.mono, item->expires)) {
+        /* Redis reports a TTL of 0 for a whole millisecond, so an immediate read would find the lease again. */
+        item->read_at = mono_add_ms(now.mono, 1);
     }
     schedule(merge, item, now.mono);
 }

@@ -247,6 +247,10 @@ static void an_expiry_is_noticed_and_an_extension_is_none(void **state)
     assert_null(t->asked);
     advance_ms(t, 1);
     struct wall ends = t->now.wall;
+    answer(t, MERGE_HAS_LEADER, "A", 5, 0); /* Redis keeps a key through its last millisecond */
+    advance_ms(t, 0);
+    assert_null(t->asked);
+    advance_ms(t, 1);
     answer(t, MERGE_VACANT, "", 0, 0);
     expect(t, "expired A 5; ");
     assert_int_equal(t->last_at.us, ends.us);
