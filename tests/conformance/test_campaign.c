@@ -244,9 +244,9 @@ static void after_an_expiry_nobody_else_is_elected_before_the_lock_delay(void **
     (void)bench_resign(b, "e", "B", 0);
     struct answer at_once = campaign_with_lock(b, "C");
     expect_elected(&at_once, "C");
-    bench_end_us(b, 5000 * US_PER_MS);
+    bench_advance_ms(b, 6000);
     assert_int_equal(campaign_with_lock(b, "B").blocked, BLOCK_LOCK_DELAY);
-    bench_advance_ms(b, 3001);
+    bench_advance_ms(b, 3000);
     next = campaign_with_lock(b, "B");
     expect_elected(&next, "B");
 }

@@ -79,7 +79,7 @@ static struct answer end_lease(struct bench *b, const char *election, enum endin
         return bench_handover(b, election, "B", 60000, ending == HANDOVER ? "A" : "", token);
     }
     if (ending == EXPIRY) {
-        bench_end_us(b, (INT64_C(1000) + NOTICED_MS) * US_PER_MS);
+        bench_advance_ms(b, 2000);
         (void)bench_campaign(b, "other", "A", 1000); /* a later write makes the expiry durable too */
         return (struct answer){.err = EA_OK};
     }
