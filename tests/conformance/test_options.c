@@ -51,13 +51,14 @@ static void who_names_options_first_sets_them(void **state)
     expect_options(&info.info.options, &first_named);
 }
 
-/* On Redis, the other workers receive the metadata without the options. */
+/* On Redis, a subscriber receives the metadata without the options. */
 static void every_worker_reports_the_options_of_a_leader_with_metadata(void **state)
 {
     struct bench *b = *state;
     struct election_request request = bench_question(b, OP_CAMPAIGN, "e", "A");
     request.options = first_named;
     request.metadata = STR("10.0.0.1");
+    b->turn = 1; /* worker 0 is the one that subscribes */
     assert_true(bench_ask(b, request).elected);
     (void)bench_event(b, 1);
     for (unsigned i = 0; i < b->workers; i++) {
