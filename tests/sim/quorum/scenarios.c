@@ -564,6 +564,21 @@ static void s17_late_resignation_and_handover(struct stage *stage)
     EXPECT(stage, stage_stands(stage, L, again->result.token) == 3);
 }
 
+/* The slow node's reply to the SET arrives after the campaign has won, and shows the grant that was given up. */
+static void s17_slow_node_has_the_former_grant(struct stage *stage)
+{
+    uint64_t token = stage_crown(stage, 0, L, LONG_MS);
+    stage_hold(stage, 1, 2);
+    const struct ask *again = stage_campaign(stage, 1, L, LONG_MS, token);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_elected(again) && again->result.token > token);
+    stage_release(stage, 1);
+    EXPECT(stage, stage_stands(stage, L, again->result.token) == 3);
+    const struct ask *late = stage_resign(stage, 2, L, token);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_said(late, EA_NOT_FOUND));
+}
+
 static void s18_clock_steps(struct stage *stage)
 {
     stage->sim->nodes[0].clock.offset_us += INT64_C(30000000);
@@ -856,6 +871,7 @@ static const struct scenario scenarios[] = {
     SCENARIO(s16_suspended_longer_than_a_term),
     SCENARIO(s17_resignation_overtakes_a_claim),
     SCENARIO(s17_late_resignation_and_handover),
+    SCENARIO(s17_slow_node_has_the_former_grant),
     SCENARIO(s18_clock_steps),
     SCENARIO(s18_eviction_is_unfit),
     SCENARIO(s18_flushed_again_and_again),

@@ -691,8 +691,9 @@ static void campaign_clean_up(struct quorum *q, struct attempt *a, struct attemp
         }
         return;
     }
+    /* A lease that has an earlier token would reject a CLAIM, and needs a REPAIR instead. */
     bool is_uncommitted =
-        s->has_reply && s->has_own_lease && !s->repair_sent &&
+        s->has_reply && s->has_own_lease && s->seen.token == 0 && !s->repair_sent &&
         (s->result == QUORUM_NEW || (s->result == QUORUM_NAME && s->cmd.verb == QUORUM_SET));
     s->written = WRITE_NONE;
     if (is_uncommitted && a->n_tried > 0 && node_state(&q->nodes[s->cmd.node]) == QUORUM_NODE_READY &&
