@@ -1,5 +1,6 @@
 /* Time, restarts, evictions and the writes of foreign agents, on both the server and the model. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "scripts.h"
 
@@ -82,6 +83,12 @@ static uint64_t evicted_keys(struct script_test *test)
     return count;
 }
 
+static bool has_volatile_keys(struct script_test *test)
+{
+    struct str info = connection_call(test, RESP_ARGV(STR("INFO"), STR("keyspace")))->str;
+    return memmem(info.p, info.n, "db0:", 4) != NULL && memmem(info.p, info.n, "expires=0,", 10) == NULL;
+}
+
 /* Redis evicts every key with an expiry, so the keys that must remain have none meanwhile. */
 static void evict(struct script_test *test, uint8_t election)
 {
@@ -102,6 +109,9 @@ static void evict(struct script_test *test, uint8_t election)
     }
     (void)connection_call(test, RESP_ARGV(STR("SET"), STR("cache"), STR(""), STR("PX"), STR("1000")));
     (void)connection_call(test, RESP_ARGV(STR("CONFIG"), STR("SET"), STR("maxmemory"), STR("1")));
+    for (int i = 0; i < 1000 && has_volatile_keys(test); i++) {
+        /* Redis 8 may stop early, and continues before each command */
+    }
     (void)connection_call(test, RESP_ARGV(STR("CONFIG"), STR("SET"), STR("maxmemory"), STR("0")));
     sim->nodes[0].evictions = evicted_keys(test); /* includes keys that the model does not have */
     for (uint8_t e = 0; e < (uint8_t)sim->n_elections; e++) {
