@@ -8,7 +8,6 @@ import subprocess
 import pytest
 
 from harness.agent import BUILD, SLOW, VARIANT, free_port, wait_for
-from harness.election import overlap
 from harness.election_fixtures import TTL, directly, node, on_redis, redis_fault, pair, servers, way  # noqa: F401
 from test_redis import allow
 from test_redis_tls import pki  # noqa: F401: a fixture
@@ -51,12 +50,12 @@ def test_a_minority_of_servers_may_vanish_and_return_empty(servers, node, clock)
 def test_a_server_that_restarts_empty_is_used_again(servers, node, clock):
     one = servers(1)
     a = node(one, "a", ttl=TTL)
-    a.wait("start")
-    one[0].kill()
-    a.advance_to("over")
-    one[0].start()
-    after = a.wait("stopped")[0]
-    a.advance_to("start", after)
+    started = a.wait("start")[0]
+    for _ in range(2):
+        one[0].kill()
+        a.advance_to("over", started)
+        one[0].start()
+        started = a.advance_to("start", a.wait("stopped", started)[0])[0]
 
 
 @directly
@@ -104,27 +103,31 @@ def test_a_child_of_fork_is_never_leader(servers, node):
 
 
 @on_redis
-def test_followers_see_the_leaders_metadata(redis, node, way):
+def test_followers_see_the_metadata_of_each_leader(redis, node, way):
     settings = {"ttl": 60000} if way == "agent" else {"ttl": 60000, "store": redis.url}
-    node([redis], "a", metadata="10.0.0.5:9000", **settings).wait("start")
+    a = node([redis], "a", metadata="10.0.0.5:9000", **settings)
+    a.wait("start")
     b = node([redis], "b", metadata="other", **settings)
     b.wait("change a ")
     assert b.ask("stats", "metadata") == "metadata 10.0.0.5:9000"
     assert b.wait("short-stats")[2] == "short-stats 0 !"
+    a.tell("down")
+    a.wait(f"change b {b.token()}")
+    assert [one.ask("stats", "metadata") for one in (a, b)] == ["metadata other"] * 2
 
 
 def test_the_more_wanted_node_gets_leadership_without_a_gap(servers, node, clock):
     nodes = servers(1)
     low = node(nodes, "low", priority=5, ttl=TTL)
     low.wait("start")
-    high = node(nodes, "high", priority=1, ttl=TTL)
-    high.advance_to("start", seconds=5)
-    assert not overlap(low, high)
-    low.wait("log 1 election: handed_over")
-    low.wait("change high ")
-    high.kill()
-    after = low.find("stopped")[0]
-    low.advance_to("start", after, seconds=TTL / 1000 + 5)
+    started = 0
+    for name in "high", "second":
+        high = node(nodes, name, priority=1, ttl=TTL)
+        assert high.advance_to("start", seconds=5)[1] >= low.wait("over", started)[1]
+        low.wait("log 1 election: handed_over", started)
+        low.wait(f"change {name} ")
+        high.kill()
+        started = low.advance_to("start", low.find("stopped", started)[0], seconds=TTL / 1000 + 5)[0]
 
 
 def test_stats_and_html_show_the_nodes_with_every_value_escaped(servers, node):

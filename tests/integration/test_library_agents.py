@@ -46,9 +46,11 @@ def test_a_leader_goes_on_at_another_agent_with_its_token(pair_of_agents, node, 
     b = node(f"{second.url},{first.url}", "b", ttl=TTL)
     b.wait("change a ")
     clock.advance(TTL / 1000)
-    getattr(first, how)()
-    clock.advance(TTL / 1000 + 1)
-    assert a.ask("leader?", "leader ") == f"leader 1 {token}"
+    for agent in first, second:
+        getattr(agent, how)()
+        clock.advance(TTL / 1000 + 1)
+        assert a.ask("leader?", "leader ") == f"leader 1 {token}"
+        (agent.start if how == "kill" else agent.go_on)()
     assert a.find("over") is None and b.find("start") is None
 
 

@@ -139,18 +139,24 @@ def test_a_slow_on_stop_delays_the_successor_by_a_second(election, gate):
 
 @any_strategy
 def test_an_outage_in_the_steady_state_stops_the_leader_after_max_drift_and_a_leader_returns(election, clock):
-    a, b = election.leader(ttl=TTL, drift=6000), election.waiter(ttl=TTL)
+    def starting():
+        return [one for one in (a, b) if one.find("start", after[one])]
+
+    a, b = election.leader(ttl=TTL, drift=6000), election.waiter(ttl=TTL, drift=6000)
     clock.advance(TTL_S + 1)
     assert a.leads() and b.find("start") is None
-    election.interrupt()
-    clock.advance(6.4)
-    assert not a.leads()
-    after = a.wait("stopped")[0]
-    clock.advance(TTL_S)
-    assert a.find("start", after) is None and b.find("start") is None
-    election.resume()
-    started = clock.wait_for(lambda: a.find("start", after) or b.find("start"), "a leader")
-    assert int(started[2].split()[1]) > a.token()
+    leader, after = a, {a: 0, b: 0}
+    for _ in range(2):
+        token = leader.token(after[leader])
+        election.interrupt()
+        clock.advance(6.4)
+        assert not leader.leads()
+        after[leader] = leader.wait("stopped", after[leader])[0]
+        clock.advance(TTL_S)
+        assert not starting()
+        election.resume()
+        [leader] = clock.wait_for(starting, "a leader")
+        assert leader.token(after[leader]) > token
 
 
 def test_close_returns_during_an_outage(election, clock):

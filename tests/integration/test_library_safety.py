@@ -83,14 +83,17 @@ def test_nobody_can_come_between_who_hands_over_and_the_heir(servers, node):
     assert low.wait("change - ")[0] < low.wait("change high ")[0]
 
 
-def test_the_token_told_is_that_of_the_work(servers, node):
-    a = node(servers(1), "a")
-    token = a.wait("start")[2].split()[1]
-    assert a.ask("leader?", "leader ") == f"leader 1 {token}"
-    assert f"token={token} " in a.ask("stats", "stats 0")
-    assert a.wait("stats-end")[2] == f"stats-end revision {token}"
-    assert a.wait("change a ")[2] == f"change a {token}"
-    a.ask("close", "closed 0")
+def test_the_token_told_is_that_of_the_work(servers, node, clock):
+    a = node(servers(1), "a", ttl=TTL)
+    after = 0
+    for command, response in ("down", "stopped"), ("close", "closed 0"):
+        token = a.advance_to("start", after)[2].split()[1]
+        assert a.ask("leader?", "leader ") == f"leader 1 {token}"
+        assert f"token={token} " in a.ask("stats", "stats 0")
+        assert a.wait("stats-end", after)[2] == f"stats-end revision {token}"
+        assert a.wait("change a ", after)[2] == f"change a {token}"
+        a.tell(command)
+        after = a.wait(response, after)[0]
     assert a.ask("stats", "stats 0").startswith("stats 0 leader= token=0 self=0 state=over up=0 ")
 
 

@@ -6,9 +6,10 @@ foreach path : [
   'test_setting_names',
 ]
   name = path.replace('test_', '').replace('/', '_')
+  sources = [path + '.c'] + (name == 'failover_failover' ? ['failover/histories.c'] : [])
   test(
     'unit-client-' + name,
-    executable('test_client_' + name, path + '.c', dependencies: [client_dep, cmocka_dep]),
+    executable('test_client_' + name, sources, dependencies: [client_dep, cmocka_dep]),
     suite: 'unit',
     protocol: 'exitcode',
     timeout: 120,

@@ -12,6 +12,7 @@
 #include "client/failover/failover.h"
 #include "core/lease.h"
 #include "core/placeholders.h"
+#include "histories.h"
 
 #define MS INT64_C(1000)
 
@@ -131,12 +132,19 @@ static void elect(struct scene *s, uint64_t token)
     assert_int_equal(failover_state(&s->f), ELECTION_LEADING);
 }
 
+static const struct history *history; /* NULL for a new node */
+
 /* One that has seen that nobody leads. */
 static void init(struct scene *s, enum election_strategy strategy, int32_t priority)
 {
     begin(s, strategy, priority);
     assert_int_equal(until_question(s), FAILOVER_READ);
     answer(s, FAILOVER_LOST, "", 0);
+    if (history != NULL) {
+        history_replay(history, &s->f, &s->now);
+        assert_int_equal(s->starts, s->stops);
+        s->starts = s->ends = s->stops = s->n_acts = 0;
+    }
 }
 
 static bool noted(const struct scene *s, enum election_act act)
@@ -440,12 +448,15 @@ static void a_free_election_is_left_to_a_better_node_for_a_while(void **state)
     struct scene s;
     init(&s, ELECTION_PRIORITY, 5);
     failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
-    for (unsigned i = 0; i < 2; i++) {
-        assert_int_equal(until_question(&s), FAILOVER_READ);
+    for (unsigned vacancy = 0; vacancy < 2; vacancy++) {
+        for (unsigned i = 0; i < 2; i++) {
+            assert_int_equal(until_question(&s), FAILOVER_READ);
+            answer(&s, FAILOVER_LOST, "", 0);
+            failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
+        }
+        assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
         answer(&s, FAILOVER_LOST, "", 0);
-        failover_on_heartbeat(&s.f, "best", 1, 0, s.now, (struct wall){0});
     }
-    assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
 }
 
 static void a_better_leader_that_leaves_is_neither_waited_for_nor_given_the_lease_again(void **state)
@@ -842,19 +853,37 @@ static void requests_back_off_while_the_agent_is_overloaded(void **state)
     struct scene s;
     begin(&s, ELECTION_RACE, 1);
     until_question(&s);
-    for (size_t i = 0; i < 4; i++) {
-        struct mono rejected = s.now;
-        failover_on_response(
-            &s.f,
-            &(struct failover_response){.outcome = FAILOVER_UNKNOWN, .leader = "", .is_overloaded = true},
-            s.now, (struct wall){s.now.us});
+    for (unsigned overload = 0; overload < 2; overload++) {
+        for (size_t i = 0; i < 4; i++) {
+            struct mono rejected = s.now;
+            reply(&s, (struct failover_response){FAILOVER_UNKNOWN, "", .is_overloaded = true});
+            assert_int_equal(s.f.overloads, i + 1);
+            until_question(&s);
+            assert_in_range(mono_sub(s.now, rejected), min_pauses_ms[i] * MS, (1500 + 600) * MS);
+        }
+        struct mono failed = s.now;
+        answer(&s, FAILOVER_UNKNOWN, "", 0);
         until_question(&s);
-        assert_in_range(mono_sub(s.now, rejected), min_pauses_ms[i] * MS, (1500 + 600) * MS);
+        assert_in_range(mono_sub(s.now, failed), 0, 600 * MS);
     }
-    struct mono failed = s.now;
-    answer(&s, FAILOVER_UNKNOWN, "", 0);
-    until_question(&s);
-    assert_in_range(mono_sub(s.now, failed), 0, 600 * MS);
+}
+
+static void fail_back_delay_starts_again_for_a_second_challenger(void **state)
+{
+    struct scene s;
+    init(&s, ELECTION_PRIORITY, 5);
+    s.f.settings.long_poll = true;
+    s.f.settings.fail_back_delay_ms = 4000;
+    elect(&s, 11);
+    for (unsigned challenger = 0; challenger < 2; challenger++) {
+        assert_int_equal(until_question(&s), FAILOVER_RENEW);
+        for (struct mono due = mono_add_ms(s.now, 4000); mono_before(s.now, due); until_question(&s)) {
+            reply(&s, (struct failover_response){.leader = "me", .successor = "best"});
+            assert_int_equal(s.ends, 0);
+        }
+        reply(&s, (struct failover_response){.leader = "me", .successor = challenger == 0 ? "" : "best"});
+        assert_int_equal(s.ends, challenger);
+    }
 }
 
 int main(void)
@@ -900,6 +929,11 @@ int main(void)
         cmocka_unit_test(closing_does_not_wait_for_ever_and_then_does_not_resign),
         cmocka_unit_test(withdrawal_that_closing_cancels_is_sent_again),
         cmocka_unit_test(requests_back_off_while_the_agent_is_overloaded),
+        cmocka_unit_test(fail_back_delay_starts_again_for_a_second_challenger),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = cmocka_run_group_tests_name("a new node", tests, NULL, NULL);
+    for (history = histories; history < histories + n_histories; history++) {
+        failed += cmocka_run_group_tests_name(history->name, tests, NULL, NULL);
+    }
+    return failed != 0;
 }
