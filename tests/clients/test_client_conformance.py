@@ -45,6 +45,15 @@ def test_keeps_leading_when_connections_close_and_the_proxy_dies(rig):
     rig.keeps_leading(leader)
 
 
+def test_keeps_leading_through_two_restarts_of_its_agent(rig):
+    rig.agent = rig.new_agent(DRIVER="embedded").start()
+    leader = rig.leader(rig.agent)
+    for _ in range(2):
+        rig.agent.kill()
+        rig.agent.start()
+        rig.keeps_leading(leader)
+
+
 def test_keeps_leading_through_responses_that_are_not_rejections(rig):
     faults = [replace(404, "<h1>Not Found</h1>"), replace(409, '{"message":"conflict"}'), replace(502, ""), replace(307, ""),
               replace(412, '{"code":"UNAVAILABLE"}'), replace(429, '{"code":"EXHAUSTED"}'), replace(400, '{"code":"STANDBY"}'),
@@ -98,20 +107,23 @@ def test_backs_off_while_the_only_agent_is_in_standby(rig):
 def test_stops_before_the_lease_expires_and_campaigns_again(rig, clock):
     """The work relies on the cancellation signal alone, while a renewal is in flight."""
     leader = rig.leader(grace=200000, signal_only=1)
-    name = rig.lease()["leader"]
-    rig.proxy.faults["PATCH"], rig.proxy.default = [trickle], disconnect
-    leader.advance(350000)
-    wait_for(lambda: len(rig.proxy.sent("PATCH")) > 1, "the renewal")
-    leader.send("jump_clock 0 400000 silently")
-    assert leader.expect("canceled")["reason"] == "expiring" and leader.expect("stopped")
-    assert not leader.query()["leader"]
-    clock.jump(600)
-    rig.rival_wins()
-    rig.proxy.faults.clear()
-    rig.proxy.default = forward
-    rig.rival_resigns()
-    assert leader.expect("started")["token"] > leader.token
-    assert rig.lease()["leader"] != name and rig.proxy.sent("POST")[-1].body["past"] >= leader.token
+    token = leader.token
+    for _ in range(2):
+        name, renewals = rig.lease()["leader"], len(rig.proxy.sent("PATCH"))
+        rig.proxy.faults["PATCH"], rig.proxy.default = [trickle], disconnect
+        leader.advance(350000)
+        wait_for(lambda: len(rig.proxy.sent("PATCH")) > renewals, "the renewal")
+        leader.offset += 50000
+        leader.send(f"jump_clock 0 {leader.offset} silently")
+        assert leader.expect("canceled")["reason"] == "expiring" and leader.expect("stopped")
+        assert not leader.query()["leader"]
+        clock.jump(600)
+        rig.rival_wins()
+        rig.proxy.faults.clear()
+        rig.proxy.default = forward
+        rig.rival_resigns()
+        previous, token = token, leader.expect("started")["token"]
+        assert token > previous == rig.proxy.sent("POST")[-1].body["past"] and rig.lease()["leader"] != name
 
 
 @pytest.mark.thorough

@@ -17,17 +17,17 @@ thorough = pytest.mark.thorough
 @every_language
 def test_jobs_wait_for_max_runs_in_order_and_without_a_lease(bare_rig, start):
     agent, proxy, waiting = bare_rig.agent, bare_rig.proxy, ["b", "c", "a"]
-    slot, later = owed(agent, "report", *waiting), Slot(3600)
+    slot, later = owed(agent, "long", "report", *waiting), Slot(3600)
     may_read, has_read = {job: threading.Event() for name in waiting for job in (name, f"new-{name}")}, set()
 
     def held(job):
         return [lambda exchange: (may_read[job].wait(240), forward(exchange), has_read.add(job))] * 100
 
     inject(proxy, {job: {"GET": held(job)} for job in may_read})
-    replica = start("a", proxy.url, max_runs=1).add("report", slot.schedule, "gate")
+    replica = start("a", proxy.url, max_runs=2).add("long", slot.schedule, "obeys").add("report", slot.schedule, "gate")
     for job in sorted(waiting):
         replica.add(job, slot.schedule).add(f"new-{job}", later.schedule)
-    replica.supervise().expect("started")
+    replica.supervise().wait_for(lambda: len(replica.all("started")) == 2, "both slots to be taken")
     for job in waiting:  # a registration is not a run, and takes longer than it takes to queue the job before it
         may_read[job].set()
         wait_for(lambda: job in has_read, f"the check of {job}")
@@ -37,8 +37,9 @@ def test_jobs_wait_for_max_runs_in_order_and_without_a_lease(bare_rig, start):
     replica.send("open")
     for job in waiting:
         has_result(agent, "succeeded", 0, 1, job=job)
+    replica.send("end long return")
     replica.ask("close", "closed")
-    assert [run["job"] for run in replica.all("started")] == ["report", *waiting]
+    assert [run["job"] for run in replica.all("started")[2:]] == waiting
 
 
 @thorough

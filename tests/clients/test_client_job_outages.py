@@ -34,11 +34,12 @@ def test_only_a_function_that_cannot_know_of_a_lost_lease_succeeds(bare_rig, sta
     for job in results:
         replica.add(job, slot.schedule, job, attempts=1)
     replica.supervise().wait_for(lambda: len(replica.all("started")) == len(results), "the runs to start")
-    leases = {job: lease(agent, job) for job in results}
-    for job in results:
-        revoke(agent, job)
-    for job in results:
-        takes_back(agent, job, leases[job])
+    for _ in range(2):
+        leases = {job: lease(agent, job) for job in results}
+        for job in results:
+            revoke(agent, job)
+        for job in results:
+            takes_back(agent, job, leases[job])
     replica.send("open")
     replica.send("end ignores return")
     for job, result in results.items():

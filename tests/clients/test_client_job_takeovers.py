@@ -5,6 +5,7 @@ import pytest
 
 from fault_proxy import held_until, unavailable, violations
 from harness.agent import wait_for
+from harness.electctl import Electctl
 from job_programs import LONG_TERM, checkpoint, last_attempt
 from job_scenario import has_result, inject, is_vacant, last_error, lease, other_attempt, owed, revoke, sent, with_asyncio, with_members
 from scenario import TERM
@@ -53,10 +54,13 @@ def test_a_replaced_run_gives_up_the_lease_and_stores_only_a_success_that_is_sti
         replica.send(f"end {job} {'fail' if job == 'fails' else 'return'}")
     for job in "owed", "unread", "held":
         has_result(agent, "succeeded", 0, 1, "a", job=job)
+    replica.send("end owed return")
+    assert Electctl(agent).run("jobs", "run", "owed")[0] == 0
     replica.ask("close", "closed")
+    assert len(replica.times("completed", "owed")) == 2
     assert all(sent(proxy, "POST", job) == count and last_attempt(agent, job)[3] == "other" for job, count in campaigns.items())
     assert all(len(reported(replica, job)) == 1 and is_vacant(agent, job) for job in results) and "cannot record" not in replica.output
-    assert len(replica.all("after_run")) == len(results) and list(violations(list(proxy.requests))) == []
+    assert len(replica.all("after_run")) == len(results) + 1 and list(violations(list(proxy.requests))) == []
 
 
 @pytest.mark.thorough

@@ -55,14 +55,17 @@ def test_each_time_runs_once_and_silently(bare_rig, start):
 
 @every_language
 def test_local_runs_jobs_and_add_rejects_invalid_ones(start):
-    replica = start("a", "local://", after_run="fail").add("report", "@every 1s")
+    replica = start("a", "local://", after_run="fail").add("broken", "@every 2s", "fail", attempts=1).add("report", "@every 1s")
     for arguments, cause in (("report return 0 0 @daily", '"report" has already been added'), ("other return 0 0 0 0 2 * * ?", "seconds field"),
                              ("other return -1 0 @daily", "attempts"), ("other return 0 -1 @daily", "timeout")):
         assert cause in replica.ask(f"add {arguments}", "error")["message"]
     replica.supervise()
     assert "already running" in replica.ask("add other return 0 0 @daily", "error")["message"]
-    replica.wait_for(lambda: len(replica.times("completed")) >= 2, "two runs")
+    replica.wait_for(lambda: len(replica.times("completed")) >= 2 and last_error(replica, "broken"), "two runs, and one of the other job")
     times = completions([replica])
+    runs = [run for run in replica.all("started") if run["job"] == "report"]
+    assert [run["last_success"] for run in runs] == [None, *times[:-1]] and runs[0]["token"] < runs[1]["token"]
+    assert all(at % 2 == 0 for at in replica.times("started", "broken")) and "out of paper" in last_error(replica, "broken")
     assert len(times) == len(set(times)) and "cannot clean up" in replica.output and last_error(replica) == ""
 
 

@@ -27,7 +27,20 @@ def test_a_checkpoint_and_a_resignation_outlast_an_outage(rig):
     leader.logs(RETRYING)
     leader.send("fail")
     assert leader.expect("started")["token"] > leader.token
+
+    rig.proxy.faults["PUT"] = [unavailable]
+    ask(leader, "write_checkpoint second", "written")
+    assert ask(leader, "read_checkpoint", "checkpoint")["value"] == "second"
     assert "resignation failed" not in leader.output and "ELECTION_ENDPOINTS" not in leader.output
+
+
+def test_each_outage_is_logged_with_its_end(rig):
+    leader = rig.leader(rig.proxy, rig.proxy)  # no backoff within a round of endpoints
+    for outages in 1, 2:
+        rig.proxy.faults["PATCH"] = [unavailable]
+        rig.keeps_leading(leader)
+        leader.logs(RETRYING, outages)
+        leader.logs("connection to agent restored", outages)
 
 
 def test_a_run_ends_after_15_seconds_without_the_store_and_immediately_without_an_agent(rig):

@@ -55,12 +55,16 @@ def test_supervise_keeps_the_lease_after_the_work_returns_and_until_on_stop_retu
 def test_on_stop_follows_canceled_work_and_its_failure_does_not_end_the_election(rig):
     leader = rig.leader(mode="supervise", on_stop="fail")
     leader.query("stop_delay 100")
+    assert ask(leader, "job return", "job_started")["token"] == leader.token and leader.expect("job_done")
     rig.proxy.faults["PATCH"] = [replace(409, '{"code":"HELD"}')]
     leader.query("jump_clock 0 250000")
-    assert leader.expect("started")["token"] > leader.token
-    assert events(leader, "canceled", "stopped", "on_stop") == ["canceled", "stopped", "on_stop"]
+    token = leader.expect("started")["token"]
+    assert ask(leader, "job return", "job_started")["token"] == token > leader.token and leader.expect("job_done")
     wait_for(lambda: "on_stop failed" in leader.output, "the log line")
     assert "cleanup failed" in ask(leader, "status")["last_error"]
+    leader.close()
+    assert events(leader, "canceled", "stopped", "on_stop") == ["canceled", "stopped", "on_stop"] * 2
+    assert [event["reason"] for event in leader.all("canceled")] == ["lost", "closed"] and not rig.lease()
 
 
 @pytest.mark.thorough

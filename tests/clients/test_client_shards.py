@@ -48,7 +48,7 @@ def test_all_languages_share_a_group_and_survive_refusals(bare_rig):
         workers = [group.worker(variant) for variant in VARIANTS]
         # Unlike supervise, run ends if an agent rejects its first requests. Later rejections must not end it.
         group.balanced(*(worker.join(mode="run") for worker in workers))
-        for fault in (the_token_is_revoked, another_count_takes_over):
+        for fault in (another_count_takes_over, the_token_is_revoked, another_count_takes_over):
             fault(rig, group, workers)
             group.balanced(*workers)
         for worker in workers:

@@ -21,8 +21,13 @@ def waiting(agent):
 def test_close_withdraws_a_waiting_campaign(rig, options):
     rig.proxy.default = linger
     rig.rival_wins()
-    candidate = rig.candidate(mode="idle", **options)
+    candidate = rig.candidate(mode="supervise", **options)
     wait_for(lambda: len(rig.proxy.sent("POST")) > 1 and waiting(rig.agent) == 1, "the candidate to wait")
+    rig.rival_resigns()
+    candidate.expect("started")
+    assert rig.agent.json("PUT", PATH, {"leader": "rival", "term": 600000})[0] == 200
+    candidate.advance(250000)
+    wait_for(lambda: waiting(rig.agent) == 1, "the candidate to wait again")
     candidate.close()
     rig.rival_resigns()
     wait_for(lambda: waiting(rig.agent) == 0, "the campaign to end")
