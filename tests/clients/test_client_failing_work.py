@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from fault_proxy import forward
+from fault_proxy import forward, replace
 from harness.agent import Agent
 from harness.postgres import Postgres
 from harness.program import wait_for
@@ -22,6 +22,19 @@ def failures(adapter):
 def work_for_more_than_a_term(rig, adapter):
     for _ in range(4):
         rig.renews(adapter)
+
+
+def test_the_pause_after_a_failure_applies_to_one_campaign(rig):
+    """The pause lasts at least 0.5 s. A busy machine can delay a campaign as much, so one without a delay is enough."""
+    def campaigns_promptly():
+        rig.proxy.faults["PATCH"] = [replace(409, '{"code":"HELD"}')]
+        leader.advance(250000)
+        leader.expect("started")
+        return rig.proxy.sent("POST")[-1].at - rig.proxy.sent("DELETE")[-1].at < 0.25
+
+    leader = rig.leader(mode="supervise")
+    ask(leader, "fail", "started")
+    wait_for(campaigns_promptly, "a campaign without a pause after a lost lease")
 
 
 def test_the_count_returns_to_zero_once_the_work_runs(rig):

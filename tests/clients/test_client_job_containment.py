@@ -2,11 +2,13 @@
 import itertools
 import signal
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from fault_proxy import forward
 from harness.agent import wait_for
+from harness.electctl import Electctl
 from job_programs import Slot, checkpoint, last_attempt
 from job_scenario import completions, every_language, has_result, inject, is_vacant, listed, owed, sent, with_asyncio
 from scenario import SHORT_TERM
@@ -18,13 +20,14 @@ thorough = pytest.mark.thorough
 def test_jobs_wait_for_max_runs_in_order_and_without_a_lease(bare_rig, start):
     agent, proxy, waiting = bare_rig.agent, bare_rig.proxy, ["b", "c", "a"]
     slot, later = owed(agent, "long", "report", *waiting), Slot(3600)
-    may_read, has_read = {job: threading.Event() for name in waiting for job in (name, f"new-{name}")}, set()
+    may_read, has_read = {job: threading.Event() for job in [*waiting, "new", *(f"new-{name}" for name in waiting)]}, set()
 
     def held(job):
         return [lambda exchange: (may_read[job].wait(240), forward(exchange), has_read.add(job))] * 100
 
     inject(proxy, {job: {"GET": held(job)} for job in may_read})
-    replica = start("a", proxy.url, max_runs=2).add("long", slot.schedule, "obeys").add("report", slot.schedule, "gate")
+    replica = start("a", proxy.url, max_runs=2).add("long", slot.schedule, "obeys").add("report", slot.schedule, "obeys")
+    replica.add("new", later.schedule)
     for job in sorted(waiting):
         replica.add(job, slot.schedule).add(f"new-{job}", later.schedule)
     replica.supervise().wait_for(lambda: len(replica.all("started")) == 2, "both slots to be taken")
@@ -34,12 +37,23 @@ def test_jobs_wait_for_max_runs_in_order_and_without_a_lease(bare_rig, start):
         may_read[f"new-{job}"].set()
         wait_for(lambda: sent(proxy, "DELETE", f"new-{job}"), "the registration")
     assert not any(sent(proxy, "POST", job) for job in waiting)
-    replica.send("open")
+    replica.send("end report return")
     for job in waiting:
         has_result(agent, "succeeded", 0, 1, job=job)
+
+    with ThreadPoolExecutor() as pool:  # a second run also takes a slot, and waits for one
+        pool.submit(Electctl(agent).run, "jobs", "run", "report")
+        replica.wait_for(lambda: len(replica.times("started")) == 2, "the second run")
+        has_read.clear()
+        pool.submit(Electctl(agent).run, "jobs", "run", "a")
+        wait_for(lambda: "a" in has_read, "the check of a")
+        may_read["new"].set()
+        wait_for(lambda: sent(proxy, "DELETE", "new"), "the registration")
+        replica.send("end report return")
     replica.send("end long return")
     replica.ask("close", "closed")
-    assert [run["job"] for run in replica.all("started")[2:]] == waiting
+    assert [run["job"] for run in replica.all("started")[2:]] == [*waiting, "report", "a"]
+    assert [run["job"] for run in replica.all("started", "completed") if run["job"] != "long"][-4:] == ["report", "report", "a", "a"]
 
 
 @thorough

@@ -1,5 +1,6 @@
 """A replica sends the requests that a job needs, and no others."""
 import json
+import queue
 import threading
 
 import pytest
@@ -37,14 +38,13 @@ def test_a_job_that_succeeds_elsewhere_while_it_waits_for_max_runs_does_not_camp
 
 def test_each_end_of_a_command_causes_a_check_and_a_run_elsewhere_is_not_an_error(bare_rig, start):
     agent, proxy, actions = bare_rig.agent, bare_rig.proxy, ["resigned", "expired", "stepped_down"]
-    slot, later, has_read = owed(agent), owed(agent, *actions, seconds=3600), threading.Event()
+    slot, later, events = owed(agent), owed(agent, *actions, seconds=3600), queue.Queue()
     finished = with_members(slot.record(), attempt=other_attempt("succeeded", slot.at))
 
     def stream(exchange):
         """Has no snapshot, which would cause a check of all jobs. The space after "data:" is optional."""
         exchange.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n")
-        has_read.wait(240)
-        for action, job in ("resigned", "of-another-service"), *zip(actions, actions):
+        for action, job in iter(events.get, None):
             event = b"data:%s\n\n" % json.dumps({"action": action, "election": job, "leader": "electctl/jobs.1"}).encode()
             exchange.wfile.write(b"%x\r\n%s\r\n" % (len(event), event))
         hang(exchange)
@@ -55,8 +55,14 @@ def test_each_end_of_a_command_causes_a_check_and_a_run_elsewhere_is_not_an_erro
         replica.add(job, later.schedule)
     replica.supervise()
     wait_for(lambda: sent(proxy, "DELETE", "report") and all(sent(proxy, "GET", job) for job in actions), "the first checks")
-    has_read.set()
+    for event in ("resigned", "of-another-service"), *zip(actions, actions):
+        events.put(event)
     replica.wait_for(lambda: all(sent(proxy, "GET", job) > 1 for job in actions), "the second checks")
+    for checks in range(2, 12):
+        events.put(("resigned", "resigned"))
+        replica.wait_for(lambda: sent(proxy, "GET", "resigned") > checks, "another check")
+    events.put(None)
+    assert sent(proxy, "GET", "expired") < 5, "one event caused a series of checks"
     replica.ask("close", "closed")
     assert replica.all("started") == [] and replica.messages == []
 

@@ -470,6 +470,10 @@ def test_a_foreign_checkpoint_or_election_is_reported_and_left_alone(bare_rig, s
     for job, text in texts.items():
         assert "not a job record" in last_error(replica, job) and checkpoint(agent, job) == text
     assert replica.all("started") == [] and len(replica.messages) == 3 and "page 41" not in replica.output
+    store_checkpoint(agent, "foreign", slot.record())
+    replica.expect("started")
+    store_checkpoint(agent, "foreign", texts["foreign"])
+    replica.logs("job cannot run", 4)
 
 
 # --- alerts ---

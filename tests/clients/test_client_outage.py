@@ -34,13 +34,16 @@ def test_a_checkpoint_and_a_resignation_outlast_an_outage(rig):
     assert "resignation failed" not in leader.output and "ELECTION_ENDPOINTS" not in leader.output
 
 
-def test_each_outage_is_logged_with_its_end(rig):
-    leader = rig.leader(rig.proxy, rig.proxy)  # no backoff within a round of endpoints
+def test_each_outage_is_logged_and_has_its_own_backoff(rig):
+    """The client pauses once both endpoints have failed in the same outage."""
+    leader = rig.leader(rig.proxy, rig.proxy)
     for outages in 1, 2:
-        rig.proxy.faults["PATCH"] = [unavailable]
+        rig.proxy.faults["PATCH"] = [unavailable] * outages
         rig.keeps_leading(leader)
         leader.logs(RETRYING, outages)
         leader.logs("connection to agent restored", outages)
+    failed, succeeded = rig.proxy.sent("PATCH")[-2:]
+    assert succeeded.at - failed.at >= 0.09
 
 
 def test_a_run_ends_after_15_seconds_without_the_store_and_immediately_without_an_agent(rig):

@@ -1,17 +1,20 @@
 """Shards in every client library, against a real agent."""
+import collections
 import contextlib
+import json
 import re
 import signal
 import time
 
 import pytest
 
-from fault_proxy import forward, replace
+from fault_proxy import forward, hang, replace
 from harness import previous
 from harness.program import wait_for
 from harness.shard_workers import VARIANTS, Group
 
 LONG_TERM = 600000  # waiting for a renewal or an expiry fails the test
+HELD = replace(409, '{"code":"HELD"}')
 each_variant = pytest.mark.parametrize("variant", VARIANTS)
 
 
@@ -48,7 +51,7 @@ def test_all_languages_share_a_group_and_survive_refusals(bare_rig):
         workers = [group.worker(variant) for variant in VARIANTS]
         # Unlike supervise, run ends if an agent rejects its first requests. Later rejections must not end it.
         group.balanced(*(worker.join(mode="run") for worker in workers))
-        for fault in (another_count_takes_over, the_token_is_revoked, another_count_takes_over):
+        for fault in (the_token_is_revoked, another_count_takes_over):
             fault(rig, group, workers)
             group.balanced(*workers)
         for worker in workers:
@@ -60,6 +63,7 @@ def test_all_languages_share_a_group_and_survive_refusals(bare_rig):
             workers.pop().leave()
         for worker in group.workers:
             an_overridden_delay_of_zero_is_reported(group, worker)
+        members_follow_scripted_assignments(rig.proxy, group)
 
 
 def an_overridden_delay_of_zero_is_reported(group, worker):
@@ -68,6 +72,65 @@ def an_overridden_delay_of_zero_is_reported(group, worker):
         group.balanced(worker.join(group="delayed", count=1, term=LONG_TERM, tick=20, fail_back_delay=delay_ms))
         worker.leave()
     worker.logs(f"requested_ms=0 stored_ms={LONG_TERM}")
+
+
+def members_follow_scripted_assignments(proxy, group):
+    """The proxy responds to Assign itself. Each member has its own shard count, and therefore its own elections."""
+    slot, assigned, is_contested, waiting, mismatches = 1, [0, 1], False, set(), collections.Counter()
+
+    def respond(exchange):
+        body = json.loads(exchange.body or "{}")
+        is_taken = is_contested and ".1-of-" in exchange.path
+        if is_taken and exchange.command == "PATCH":
+            HELD(exchange)
+        elif is_taken and exchange.command == "POST":
+            waiting.add(int(exchange.path.rpartition("-")[2]))
+            hang(exchange)
+        elif not exchange.path.startswith("/groups/"):
+            forward(exchange)
+        elif assigned is None:
+            mismatches[body["shards"]] += 1
+            HELD(exchange)
+        else:
+            time.sleep(0.2 if "slot" in body else 0)  # in place of the long poll
+            response = {"slot": f"slot-of-{body['shards']}", "token": str(slot), "version": "1", "assigned": assigned or []}
+            (replace(200, json.dumps(response)) if body.get("token", slot) == slot else replace(404, '{"code":"NOT_FOUND"}'))(exchange)
+
+    def requests(worker, method, election):
+        return [request.body for request in proxy.sent(method) if request.path.endswith(f"{election}-of-{worker.count}")]
+
+    def wait_for_all(condition, what):
+        for worker in group.workers:
+            worker.wait_for(lambda: condition(worker), f"{worker.name} to {what}", 15)
+
+    def renews_with(worker, priority):
+        return [body["priority"] for body in requests(worker, "PATCH", ".1")[-1:]] == [priority]
+
+    proxy.default = respond
+    for count, worker in enumerate(group.workers, 10):
+        worker.join(count=count)
+    wait_for_all(lambda worker: worker.holds(0) and worker.holds(1), "hold both shards")
+    slot, assigned = 2, [0]
+    wait_for_all(lambda worker: renews_with(worker, 1) or not worker.holds(1), "take a second slot, and offer shard 1 to others")
+    assigned = [0, 1]
+    wait_for_all(lambda worker: renews_with(worker, 0) and worker.holds(1), "defend shard 1 again")
+
+    is_contested = True
+    wait_for_all(lambda worker: worker.count in waiting, "campaign for the shard that it has lost")
+    assigned = [0]
+    wait_for_all(lambda worker: any("withdraw" in body for body in requests(worker, "DELETE", ".1")), "withdraw that campaign")
+
+    assigned = None
+    wait_for_all(lambda worker: mismatches[worker.count] > 1 and not worker.call("state")["held"], "stop for another shard count")
+    tenures, before = set(group.tenures()), mismatches.copy()
+    wait_for_all(lambda worker: mismatches[worker.count] > before[worker.count] + 1, "request an assignment again")
+    assert set(group.tenures()) == tenures, "work began while another shard count was in force"
+
+    slot, assigned = 3, [0]
+    wait_for_all(lambda worker: worker.holds(0), "work again")
+    for worker in group.workers:
+        worker.leave()
+        assert {body["token"] for body in requests(worker, "DELETE", "/slot")} == {slot}
 
 
 def all_stop_and_report(group, workers, error):

@@ -89,6 +89,10 @@ static int on_start(void *user, struct election_context *context)
 {
     unsigned long long token = election_context_token(context);
     say("start %llu", token);
+    struct pollfd fd = {.fd = election_context_fd(context), .events = POLLIN};
+    if (poll(&fd, 1, 0) > 0 && !election_context_is_over(context)) {
+        say("readable while leading");
+    }
     if (inside) {
         say("inside %d %d %d", election_close(election), election_free(election),
             election_wait(election, ELECTION_UNTIL_CLOSED, -1));

@@ -114,6 +114,11 @@ def test_followers_see_the_metadata_of_each_leader(redis, node, way):
     a.tell("down")
     a.wait(f"change b {b.token()}")
     assert [one.ask("stats", "metadata") for one in (a, b)] == ["metadata other"] * 2
+    c = node([redis], "c", **settings)
+    c.wait("change b ")
+    b.tell("down")
+    a.wait(f"change c {c.token()}")
+    assert a.ask("stats", "metadata") == "metadata "
 
 
 def test_the_more_wanted_node_gets_leadership_without_a_gap(servers, node, clock):

@@ -151,7 +151,7 @@ def test_an_outage_in_the_steady_state_stops_the_leader_after_max_drift_and_a_le
         election.interrupt()
         clock.advance(6.4)
         assert not leader.leads()
-        after[leader] = leader.wait("stopped", after[leader])[0]
+        after[leader] = leader.wait("stopped", after[leader])[0] + 1
         clock.advance(TTL_S)
         assert not starting()
         election.resume()

@@ -86,14 +86,14 @@ def test_nobody_can_come_between_who_hands_over_and_the_heir(servers, node):
 def test_the_token_told_is_that_of_the_work(servers, node, clock):
     a = node(servers(1), "a", ttl=TTL)
     after = 0
-    for command, response in ("down", "stopped"), ("close", "closed 0"):
+    for command, response in ("down", "stopped"), ("down", "stopped"), ("close", "closed 0"):
         token = a.advance_to("start", after)[2].split()[1]
         assert a.ask("leader?", "leader ") == f"leader 1 {token}"
         assert f"token={token} " in a.ask("stats", "stats 0")
         assert a.wait("stats-end", after)[2] == f"stats-end revision {token}"
         assert a.wait("change a ", after)[2] == f"change a {token}"
         a.tell(command)
-        after = a.wait(response, after)[0]
+        after = a.wait(response, after)[0] + 1
     assert a.ask("stats", "stats 0").startswith("stats 0 leader= token=0 self=0 state=over up=0 ")
 
 
@@ -115,6 +115,7 @@ def test_the_last_hundred_events_are_kept(servers, node):
     assert " ".join(round * 2) in acts  # not each time: a busy machine may take a tenure's time before it starts
     tokens = [int(row[4]) for row in rows if row[3] == "elected"]
     assert tokens == sorted(set(tokens)) and len(tokens) > 10
+    assert a.find("readable while leading") is None, "the context's descriptor still reported the end of an earlier leadership"
 
 
 @pytest.mark.parametrize("scene", ["quiet", "instances", "threads", "abandoned", "fork", "slow"])

@@ -1,6 +1,7 @@
 # One test program per source file.
 foreach path : [
   'access/test_quota',
+  'call/test_closing',
   'call/test_known_leaders',
   'codec/test_json_decode',
   'codec/test_json_encode',

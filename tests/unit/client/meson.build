@@ -1,5 +1,6 @@
 foreach path : [
   'failover/test_failover',
+  'test_peers',
   'test_settings',
   'test_status',
   'test_shared_lease',

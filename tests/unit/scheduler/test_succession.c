@@ -713,12 +713,38 @@ static void an_exclusive_campaign_claims_only_a_lease_that_was_handed_over(void 
     leave_memory(fx, store);
 }
 
+static void each_drain_of_a_stream_limits_the_renewals_outside_it(void **state)
+{
+    struct fixture *fx = *state;
+    struct store *store = use_memory(fx);
+    struct fake_exchange *b = hold_with(fx, "b", 5);
+    for (uint64_t drain = 0; drain < 2; drain++) {
+        struct fake_exchange *a = hold_with(fx, "a", 0);
+        pass_ms(fx, store, 1000);
+        heartbeat(a, 1, false);
+        const struct fake_exchange *renewal =
+            rest_call(fx, HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"b\",\"term\":3000}");
+        fixture_advance_ms(fx, 0);
+        assert_true(body_has(renewal, "\"expires_in\":19")); /* the rest of the drain, less the drift */
+        heartbeat(b, 2 * drain + 1, true);
+        fixture_advance_ms(fx, 0);
+        assert_leader(fx, "a");
+        leave(a);
+        pass_ms(fx, store, 1000);
+        heartbeat(b, 2 * drain + 2, false);
+        pass_ms(fx, store, 100);
+        assert_leader(fx, "b");
+    }
+    END(fx, store, b);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_leader_makes_place_for_a_preferred_candidate),
+        TEST(each_drain_of_a_stream_limits_the_renewals_outside_it),
         TEST(equal_ones_move_nothing),
         TEST(who_stands_is_shown),
         TEST(a_preferred_candidate_waits_as_the_election_says),

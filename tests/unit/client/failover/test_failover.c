@@ -634,6 +634,20 @@ static void reply(struct scene *s, struct failover_response result)
     failover_on_response(&s->f, &result, s->now, (struct wall){s->now.us});
 }
 
+static void an_agent_can_shorten_the_deadline_but_not_extend_it(void **state)
+{
+    static const int64_t shifts_ms[] = {-100, 100, -200};
+    struct scene s;
+    init(&s, ELECTION_RACE, 1);
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(until_question(&s), i == 0 ? FAILOVER_CAMPAIGN : FAILOVER_RENEW);
+        struct mono own = lease_valid_until(s.now, 3000);
+        struct mono reported = mono_add_ms(own, shifts_ms[i]);
+        reply(&s, (struct failover_response){.leader = "me", .token = 11, .until = reported});
+        assert_int_equal(s.until.us, shifts_ms[i] < 0 ? reported.us : own.us);
+    }
+}
+
 static void lease_of_a_namesake_is_neither_used_nor_renewed(void **state)
 {
     struct scene s;
@@ -890,6 +904,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_table_is_sound),
+        cmocka_unit_test(an_agent_can_shorten_the_deadline_but_not_extend_it),
         cmocka_unit_test(lease_of_a_namesake_is_neither_used_nor_renewed),
         cmocka_unit_test(failed_resignation_is_repeated_for_at_most_a_term),
         cmocka_unit_test(lease_of_an_abandoned_campaign_is_resigned_only_under_a_unique_name),
