@@ -25,16 +25,16 @@ def work_for_more_than_a_term(rig, adapter):
 
 
 def test_the_pause_after_a_failure_applies_to_one_campaign(rig):
-    """The pause lasts at least 0.5 s. A busy machine can delay a campaign as much, so one without a delay is enough."""
-    def campaigns_promptly():
+    """A busy machine can delay a campaign as much as a pause does. The test then tries again, and each failure doubles the pause."""
+    leader = rig.leader(mode="supervise")
+    for least_pause in 0.5, 1, 2, 4, 8, 16:
+        ask(leader, "fail", "started")
         rig.proxy.faults["PATCH"] = [replace(409, '{"code":"HELD"}')]
         leader.advance(250000)
         leader.expect("started")
-        return rig.proxy.sent("POST")[-1].at - rig.proxy.sent("DELETE")[-1].at < 0.25
-
-    leader = rig.leader(mode="supervise")
-    ask(leader, "fail", "started")
-    wait_for(campaigns_promptly, "a campaign without a pause after a lost lease")
+        if rig.proxy.sent("POST")[-1].at - rig.proxy.sent("DELETE")[-1].at < least_pause / 2:
+            return
+    pytest.fail("the client also paused after a lost lease")
 
 
 def test_the_count_returns_to_zero_once_the_work_runs(rig):

@@ -79,7 +79,7 @@ def members_follow_scripted_assignments(proxy, group):
     slot, assigned, is_contested, waiting, mismatches = 1, [0, 1], False, set(), collections.Counter()
 
     def respond(exchange):
-        body = json.loads(exchange.body or "{}")
+        body, shards = json.loads(exchange.body or "{}"), assigned
         is_taken = is_contested and ".1-of-" in exchange.path
         if is_taken and exchange.command == "PATCH":
             HELD(exchange)
@@ -88,12 +88,12 @@ def members_follow_scripted_assignments(proxy, group):
             hang(exchange)
         elif not exchange.path.startswith("/groups/"):
             forward(exchange)
-        elif assigned is None:
+        elif shards is None:
             mismatches[body["shards"]] += 1
             HELD(exchange)
         else:
             time.sleep(0.2 if "slot" in body else 0)  # in place of the long poll
-            response = {"slot": f"slot-of-{body['shards']}", "token": str(slot), "version": "1", "assigned": assigned or []}
+            response = {"slot": f"slot-of-{body['shards']}", "token": str(slot), "version": "1", "assigned": shards}
             (replace(200, json.dumps(response)) if body.get("token", slot) == slot else replace(404, '{"code":"NOT_FOUND"}'))(exchange)
 
     def requests(worker, method, election):
