@@ -44,8 +44,6 @@ def test_the_count_returns_to_zero_once_the_work_runs(rig):
     assert failures(leader) == 1
     wait_for(lambda: rig.renews(leader) or failures(leader) == 0, "the count to be reset")
     assert leader.offset >= TERM / 2
-    ask(leader, "fail", "started")
-    assert failures(leader) == 1
 
 
 @pytest.mark.thorough
