@@ -42,14 +42,15 @@ def test_jobs_wait_for_max_runs_in_order_and_without_a_lease(bare_rig, start):
         has_result(agent, "succeeded", 0, 1, job=job)
 
     with ThreadPoolExecutor() as pool:  # a second run also takes a slot, and waits for one
-        pool.submit(Electctl(agent).run, "jobs", "run", "report")
+        first = pool.submit(Electctl(agent).run, "jobs", "run", "report")
         replica.wait_for(lambda: len(replica.times("started")) == 2, "the second run")
         has_read.clear()
-        pool.submit(Electctl(agent).run, "jobs", "run", "a")
+        second = pool.submit(Electctl(agent).run, "jobs", "run", "a")
         wait_for(lambda: "a" in has_read, "the check of a")
         may_read["new"].set()
         wait_for(lambda: sent(proxy, "DELETE", "new"), "the registration")
         replica.send("end report return")
+    assert first.result()[0] == second.result()[0] == 0
     replica.send("end long return")
     replica.ask("close", "closed")
     assert [run["job"] for run in replica.all("started")[2:]] == [*waiting, "report", "a"]

@@ -66,9 +66,10 @@ def test_no_attempt_follows_a_cancellation(url, bare_rig, start):
 @with_asyncio
 def test_cancel_waits_for_a_function_that_ignores_it(bare_rig, start):
     agent, slot = bare_rig.agent, owed(bare_rig.agent)
+    other = start("b", term=15000).add("report", slot.schedule)
     runner = start("a", term=15000).add("report", slot.schedule, "ignores").supervise()
     runner.expect("started")
-    other = start("b", term=15000).add("report", slot.schedule).supervise()
+    other.supervise()
     pause = command(bare_rig, "pause", "report", "--for=1h", "--cancel")
     printed(pause, 'the pause is stored, but the run continues on "a"')
     runner.send("end report return")
@@ -81,9 +82,10 @@ def test_cancel_waits_for_a_function_that_ignores_it(bare_rig, start):
 @every_language
 def test_a_waiting_pause_precedes_the_retry_of_a_killed_run(bare_rig, start):
     slot = owed(bare_rig.agent)
-    runner = start("a", term=5000).add("report", slot.schedule, "ignores").supervise()
-    runner.expect("started")
-    others = [start(name, term=5000).add("report", slot.schedule).supervise() for name in "bc"]
+    runner, *others = (start(name, term=10000).add("report", slot.schedule, action) for name, action in zip("abc", ("ignores", "return", "return")))
+    runner.supervise().expect("started")
+    for other in others:
+        other.supervise()
     pause = command(bare_rig, "pause", "report", "--for=1h")
     printed(pause, "not paused yet")
     runner.kill()
@@ -112,6 +114,7 @@ def test_operators_follow_a_retry_that_is_in_progress(bare_rig, start):
 
 
 @thorough
+@pytest.mark.timed
 @every_language
 def test_a_retry_by_hand_follows_an_automatic_one(bare_rig, start):
     agent, slot = bare_rig.agent, owed(bare_rig.agent)

@@ -88,5 +88,7 @@ def test_an_ended_lease_stays_ended_through_two_recoveries(agents, servers, cloc
             assert leader_of(granting, name) == successor, name
             status, answer = clock.call(campaign, ending, name, "carol", TERM)
             assert (status, answer["leader"]) == (200, successor or "carol") and int(answer["token"]) > int(tokens[name]), name
+            if not successor:  # A node that replied only after the resignation would keep this grant for a term.
+                wait_for(lambda name=name: all(node.call("GET", f"ela/tenure/default/{name}") for node in nodes), "the grant on every node")
             assert resign(ending, name, answer["leader"], token=answer["token"])[0] == 200, name
         wait_for(lambda: not any(node.call("KEYS", "ela/tenure/*") for node in nodes), "vacant elections on every node")
