@@ -1,10 +1,13 @@
 """elector with agents that require TLS, a client certificate and a bearer token."""
 import hashlib
+import json
 import shutil
 import subprocess
+import time
 
 import pytest
 
+from harness.callers import Callers
 from harness.program import BUILD, Program, wait_for
 from harness.secure import pki, secure  # noqa: F401
 
@@ -57,6 +60,39 @@ def test_rotated_certificate_and_token_files_apply_without_a_restart(secure, pki
     wait_for_line(agent, "TLS handshake failed")
     install("worker", "\ufeffs3cret\r\n")
     wait_for_line(elector, "this pod is the leader")
+
+
+@pytest.mark.thorough
+@pytest.mark.sanitized
+def test_a_working_token_is_kept_until_it_is_rejected(agents, elector, tmp_path):
+    callers = Callers(tmp_path / "tokens", first="candidate *", second="candidate *", third="candidate *", reader="observer *")
+    callers.write("second", "third")
+    agent = agents(AUTH_TOKENS_FILE=callers.path).start()
+    (tmp_path / "token").write_text(callers.tokens["first"])
+    elector.run(*ELECTOR, f"--agent={agent.url}", "--bearer-file=token", "--lease-duration=9s", cwd=tmp_path)
+    wait_for_line(elector, "this pod is the leader")
+
+    def lease():
+        status, _, body = agent.http("GET", "/election/job", None, callers.header("reader"))
+        assert status == 200, elector.output
+        return json.loads(body)
+
+    def wait_for_renewal():
+        expires = lease()["expires_in"] / 1000 + time.monotonic()
+        wait_for(lambda: time.monotonic() + lease()["expires_in"] / 1000 > expires + 0.2, "a renewal", 30)
+
+    token = lease()["token"]
+    (tmp_path / "token").write_text(callers.tokens["second"])
+    wait_for_renewal()
+    assert "request denied" not in agent.output
+    callers.write("first", "third")  # 401
+    wait_for_line(elector, "bearer token reloaded")
+    (tmp_path / "token").write_text(callers.tokens["third"])
+    callers.lines["second"] = callers.lines["second"].replace("candidate", "observer")  # 403
+    callers.write("first")
+    wait_for(lambda: elector.output.count("bearer token reloaded") == 2, "the second reload", 30)
+    wait_for_renewal()
+    assert lease()["token"] == token
 
 
 @pytest.mark.parametrize("flags, message", [

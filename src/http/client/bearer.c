@@ -40,6 +40,7 @@ static enum err set_token(struct http_bearer *bearer, struct str token, struct e
     if (err == EA_OK) {
         erase(bearer->token);
         bearer->token = mem_text(token);
+        bearer->generation++;
     }
     return err;
 }
@@ -83,7 +84,7 @@ void http_bearer_fini(struct http_bearer *bearer)
     mem_free(bearer->file);
 }
 
-const char *http_bearer_get(struct http_bearer *bearer)
+void http_bearer_reload(struct http_bearer *bearer)
 {
     struct stamp now = stamp_of(bearer->file);
     if (bearer->file != NULL && !stamp_equal(&now, &bearer->stamp)) {
@@ -95,5 +96,4 @@ const char *http_bearer_get(struct http_bearer *bearer)
                         LOG_TEXT("why", error.text));
         }
     }
-    return bearer->token;
 }
