@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "http/conn.h"
+#include "http/incomplete.h"
 
 static const char *const methods[] = {
     [HTTP_METHOD_GET] = "GET",         [HTTP_METHOD_HEAD] = "HEAD",   [HTTP_METHOD_POST] = "POST",
@@ -169,6 +170,7 @@ void http_exchange_drain(struct exchange *ex)
 
 void http_exchange_detach(struct exchange *ex)
 {
+    http_incomplete_forget(ex);
     ex->stream = NULL;
     ex->conn_caller = NULL;
     /* The log names the caller of an operation that completes later, such as a handover. */

@@ -41,6 +41,7 @@ static const struct {
     [FAULT_HEAD_TIMEOUT] = {408, "request headers were not received within % ms"},
     [FAULT_BODY_TIMEOUT] = {408, "request body was not received within % ms"},
     [FAULT_INCOMPLETE] = {400, "request is incomplete"},
+    [FAULT_TOO_MANY_INCOMPLETE] = {503, "too many incomplete requests; retry"},
 };
 
 int http_fault_status(enum http_fault fault)
@@ -54,7 +55,7 @@ const char *http_fault_code(int status)
     if (status == 413 || status == 414 || status == 431) {
         return err_name(EA_TOO_LARGE);
     }
-    return err_name(status == 408 ? EA_DEADLINE : EA_INVALID);
+    return err_name(status == 408 ? EA_DEADLINE : status == 503 ? EA_UNAVAILABLE : EA_INVALID);
 }
 
 static uint64_t broken_limit(enum http_fault fault, const struct http_limits *limits)

@@ -16,6 +16,7 @@ struct http_limits {
     size_t header_bytes;       /* The maximum total size of the headers. Larger ones get 431. */
     size_t header_count;       /* The maximum number of headers. More get 431. */
     size_t body_bytes;         /* The maximum size of the body. A larger one gets 413. */
+    size_t incomplete_bytes;   /* The memory of all incomplete requests (incomplete.h), or 0 for no limit. */
     /*
      * The time limit from the first byte of a request to the end of its headers. A slower request gets status
      * 408. The same limit applies to detecting the HTTP version.

@@ -8,6 +8,7 @@
 #include "http/conn.h"
 #include "http/grpc/gzip.h"
 #include "http/grpc/message.h"
+#include "http/incomplete.h"
 
 /* The private state of a gRPC call. The exchange's `user` points to it. */
 struct grpc_state {
@@ -354,6 +355,7 @@ static void deliver_message(struct grpc_state *state, struct str message, bool c
     if (!decompress(state, &message, compressed)) {
         return;
     }
+    http_incomplete_forget(call->ex);
     adjust_flow_control(state, wire, message.n);
     begin_callback(state);
     if (call->on_message != NULL) {

@@ -3,6 +3,7 @@
 
 #include "base/slab.h"
 #include "http/h1/h1.h"
+#include "http/incomplete.h"
 #include "net/tls/tls.h"
 
 /* The minimum size of the buffer for a request that arrives in several reads. */
@@ -127,6 +128,7 @@ static size_t read_head(struct h1_conn *h1, const uint8_t *bytes, size_t n)
             hx->input_bytes = hx->input_capacity = 0;
             hx->ex.stable = true;
         }
+        hx->head_bytes = head_bytes;
         fault = h1_head_parse(&head, &hx->llhttp, head_start, head_bytes, hx->ex.header, &hx->ex.arena);
     }
     if (fault != FAULT_NONE) {
@@ -175,6 +177,7 @@ static void body_end(struct h1_conn *h1)
 {
     struct h1_exchange *hx = h1->hx;
     struct exchange *ex = &hx->ex;
+    http_incomplete_forget(ex);
     sm_move(&h1->state, H1_RESPONSE);
     h1->deadline = MONO_NEVER;
     ex->arrived = loop_now(ex->loop);
@@ -260,6 +263,9 @@ size_t h1_read(struct h1_conn *h1, const uint8_t *bytes, size_t n)
         if (!h1->hx->discard) {
             exchange_keep(&h1->hx->ex);
         }
+    }
+    if (h1_state(h1) == H1_HEAD || h1_state(h1) == H1_BODY) {
+        http_incomplete_track(&h1->conn, &h1->hx->ex, h1->hx->head_bytes + h1->hx->input_capacity);
     }
     return at;
 }

@@ -243,6 +243,11 @@ void h1_reject(struct h1_conn *h1, enum http_fault fault)
     http_server_count_rejection(h1->conn.server);
 }
 
+static void hx_refuse(struct exchange *ex)
+{
+    h1_reject(hx_of(ex)->h1, FAULT_TOO_MANY_INCOMPLETE);
+}
+
 static void hx_respond(struct exchange *ex, int status, const struct http_field *fields, size_t n,
                        struct str body)
 {
@@ -337,5 +342,6 @@ const struct exchange_ops h1_exchange_ops = {
     .write = hx_write,
     .finish = hx_finish,
     .set_ack_timeout = hx_set_ack_timeout,
+    .refuse = hx_refuse,
     .released = hx_released,
 };

@@ -95,6 +95,7 @@ int h2_head_field(nghttp2_session *session, const nghttp2_frame *frame, nghttp2_
                                   str_from(value_bytes.base, value_bytes.len));
         stream->head_bytes += (uint32_t)stored;
         conn->head_bytes += stored;
+        h2_stream_update_size(stream);
         if (stream->head_bytes > limits->header_bytes || conn->head_bytes > H2_HEADS_BYTES_MAX) {
             stream->fault = FAULT_FIELDS_TOO_LARGE;
         }

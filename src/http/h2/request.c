@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "http/incomplete.h"
 #include "net/tls/tls.h"
 
 #define BODY_BYTES_FIRST 1024
@@ -38,7 +39,16 @@ static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
     list_insert(&conn->streams, &stream->conn_link);
     conn->n_streams++;
     exchange_hold(ex); /* The connection's own reference, which h2_stream_detach() releases. */
+    http_incomplete_track(&conn->http, ex, 0);
     return stream;
+}
+
+void h2_stream_update_size(struct h2_stream *stream)
+{
+    if (stream->ex.incomplete.conn != NULL) {
+        size_t body_bytes = stream->body_bytes > 0 ? BODY_BYTES_FIRST / 2 + stream->body_bytes : 0;
+        http_incomplete_track(&stream->conn->http, &stream->ex, stream->head_bytes + body_bytes);
+    }
 }
 
 /* --- the queue of waiting requests --- */
@@ -327,6 +337,7 @@ static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
 static void input_ended(struct h2_conn *conn, struct h2_stream *stream)
 {
     uint8_t previous = stream->input;
+    http_incomplete_forget(&stream->ex);
     if (previous == H2_IN_WAIT) {
         h2_conn_deliver_chunk(conn);
         stream->input = H2_IN_WAIT_END;
@@ -444,6 +455,7 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t id, co
     h2_conn_deliver_chunk(conn);
     stream->body_bytes += n;
     stream->unconsumed += n;
+    h2_stream_update_size(stream);
     if (reject_if_too_large(conn, stream)) {
         return 0;
     }

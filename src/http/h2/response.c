@@ -387,5 +387,6 @@ const struct exchange_ops h2_exchange_ops = {
     .finish = h2_finish,
     .consumed = h2_consumed,
     .discard_request = h2_discard_request,
+    .refuse = h2_refuse,
     .released = h2_released,
 };

@@ -1,0 +1,75 @@
+"""The total bound on requests that stall before they are complete."""
+import contextlib
+import json
+import pathlib
+import queue
+import re
+import socket
+
+import grpc
+import pytest
+
+from harness import h2, proto
+from harness.callers import Callers
+from harness.program import BUILD
+
+TERM = 600000
+WARNING = "too many incomplete requests"
+
+
+def peak_mib(agent):
+    """Returns 0 under a sanitizer, which multiplies the memory use."""
+    if re.search(rb"__[at]san_init", (BUILD / "election-agent").read_bytes()):
+        return 0
+    return int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{agent.pid}/status").read_text())[1]) // 1024
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("protocol", ["rest", "unary", pytest.param("hold", marks=pytest.mark.sanitized)])
+def test_leaders_outlast_100000_stalled_streams(agents, tmp_path, pb, protocol):
+    callers = Callers(tmp_path / "tokens", team="candidate *")
+    header = callers.header("team")
+    agent = agents(AUTH_TOKENS_FILE=callers.path, THREADS=2).start()
+    hold = f"/{pb.DESCRIPTOR.package}.Election/Hold".encode()
+    head, body = {
+        "rest": (h2.request(b"/election/job", b"POST"), b'{"candidate":'),
+        "unary": (h2.request(b"/grpc.health.v1.Health/Check", b"POST", h2.GRPC), b"\0\0\0\0\x09a"),
+        "hold": (h2.request(hold, b"POST", [*h2.GRPC, (b"authorization", header["authorization"].encode())]), b"\0\0\0\0\x09a"),
+    }[protocol]
+    frames = b"".join(h2.frame(h2.HEADERS, h2.END_HEADERS, i, head) + h2.frame(h2.DATA, 0, i, body) for i in range(1, 2000, 2))
+    assert json.loads(agent.http("POST", "/election/job", {"candidate": "a", "term": TERM}, header)[2])["elected"]
+    messages = queue.Queue()
+    messages.put(pb.HoldRequest(election="held", candidate="a", term=TERM))
+    with grpc.insecure_channel(agent.grpc_target) as channel, contextlib.ExitStack() as stack:
+        stack.callback(messages.put, None)
+        stream = proto.load()[1].ElectionStub(channel).Hold(iter(messages.get, None), metadata=list(header.items()))
+        next(stream)
+        for _ in range(100):
+            connection = stack.enter_context(contextlib.closing(h2.Connection(agent.http_port, timeout=120)))
+            assert connection.send(frames + h2.frame(h2.PING, 0, 0, bytes(8)))
+            assert connection.until(lambda kind, *_: kind == h2.PING)
+            assert agent.http("PATCH", "/election/job", {"leader": "a", "term": TERM}, header)[0] == 200
+        assert peak_mib(agent) < 128
+        assert stream.is_active() and agent.http("GET", "/election/held", None, header)[0] == 200
+    agent.wait_for(lambda: WARNING in agent.output, "the warning")
+
+
+def test_the_oldest_stalled_http1_request_gets_503(agents):
+    agent = agents().start()
+    body = json.dumps({"candidate": "a", "term": TERM}).encode().ljust(65536)
+
+    def stall():
+        connection = stack.enter_context(socket.create_connection(("127.0.0.1", agent.http_port), 60))
+        connection.sendall(b"POST /election/job HTTP/1.1\r\nHost: a\r\nContent-Length: 65536\r\n\r\n" + body[:1])
+        return connection
+
+    with contextlib.ExitStack() as stack:
+        for _ in range(2):
+            first = stall()
+            assert agent.ready()  # the agent has now read the first request
+            last = [stall() for _ in range(350)][-1]
+            response = first.makefile().read()
+            assert response.startswith("HTTP/1.1 503") and '"UNAVAILABLE"' in response and WARNING in response
+            last.sendall(body[1:])
+            assert last.recv(12) == b"HTTP/1.1 200"
+            stack.close()
