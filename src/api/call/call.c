@@ -22,13 +22,6 @@ struct api_call *call_new(struct api_worker *worker, const struct api_method *me
     return call;
 }
 
-void call_reject(struct api_call *call, enum err err, enum metrics_limit limit, const char *resource)
-{
-    (void)atomic_fetch_add_explicit(&call->worker->api->limited[limit], 1, memory_order_relaxed);
-    call_fail(call, err,
-              arena_format(call->arena, "too many %s: %s is reached", resource, metrics_limit_names[limit]));
-}
-
 void call_client_gone(struct api_call *call)
 {
     if (call->gone) {
