@@ -96,8 +96,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: election-agent, instance: a}
             exp_annotations:
-              summary: "The TLS certificate of a expires within a week"
-              action: "Replace the files in tls.cert and tls.key. The agent reloads them automatically."
+              summary: "The TLS certificate or a client CA of a expires within a week"
+              action: "Renew tls.cert, or replace or remove the CA in tls.client_ca. See docs/operations/security.md#rotating-credentials"
 
   - name: the agents of one zone stand by, then those of both
     interval: 1m

@@ -10,7 +10,7 @@ import time
 import pytest
 
 from harness import certificates
-from harness.agent import BUILD, wait_for
+from harness.agent import BUILD, free_port, wait_for
 from harness.secure import pem, secure, served  # noqa: F401
 
 CA_CONFIG = """[ca]
@@ -33,9 +33,9 @@ def openssl(home, command):
     subprocess.run(["openssl", *command.split()], cwd=home, check=True, capture_output=True)
 
 
-def issue(home, name, out, expires):
-    end = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(expires))
-    openssl(home, f"ca -config ca.cnf -batch -notext -in {name}.csr -extfile {name}.ext -startdate 20200101000000Z -enddate {end} -out {out}")
+def issue(home, name, out, expires, starts=calendar.timegm((2020, 1, 1, 0, 0, 0))):
+    start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(seconds)) for seconds in (starts, expires))
+    openssl(home, f"ca -config ca.cnf -batch -notext -in {name}.csr -extfile {name}.ext -startdate {start} -enddate {end} -out {out}")
 
 
 def concatenate(home, out, *names):
@@ -99,6 +99,33 @@ def test_an_expired_certificate_is_reported_and_never_replaces_a_valid_one(secur
         shutil.copy(pki / name, tmp_path / "next").rename(path)
         assert served(agent) == pem(pki / "server.crt")
     wait_for(lambda: logged(agent, "cannot reload TLS files"), "the warning")
+
+
+@pytest.mark.timed
+def test_a_certificate_is_not_loaded_until_it_becomes_valid(secure, pki, tmp_path):  # noqa: F811
+    path = shutil.copy(pki / "server.crt", tmp_path / "tls.crt")
+    agent = listening(secure(TLS_CERT=path))
+
+    def install(seconds):
+        issue(pki, "server", "next.crt", time.time() + 86400, starts=time.time() + seconds)
+        shutil.copy(pki / "next.crt", tmp_path / "next").rename(path)
+
+    install(3600)
+    assert served(agent) == pem(pki / "server.crt")
+    wait_for(lambda: logged(agent, "is not yet valid"), "the warning")
+    install(2)
+    wait_for(lambda: served(agent) == pem(pki / "next.crt") or time.sleep(0.1), "the new certificate", 30)
+
+
+def test_the_expiry_metric_covers_each_client_ca_that_has_no_renewal(secure, pki):  # noqa: F811
+    now, port = int(time.time()), free_port()
+    for name, subject, hours in (("tls", "server", 4), ("old", "client", 1), ("renewed", "client", 3), ("other", "worker", 5)):
+        issue(pki, subject, f"{name}.crt", now + 3600 * hours)
+    agent = listening(secure(TLS_CERT=pki / "tls.crt", TLS_CLIENT_CA=concatenate(pki, "cas", "ca.crt"), ADMIN_PORT=port, ADMIN_TLS="false"))
+    agent.http_port = port
+    for names, hours in (("other", 4), ("old", 1), ("other old", 1), ("old renewed other", 3)):
+        concatenate(pki, "next", *(f"{name}.crt" for name in names.split())).rename(pki / "cas")
+        assert agent.metric("election_agent_tls_certificate_expiry_seconds") == now + 3600 * hours, names
 
 
 def issue_intermediate(pki):

@@ -1,6 +1,7 @@
 #include "net/tls/identity.h"
 
 #include <string.h>
+#include <time.h>
 
 #include <uv.h>
 
@@ -15,9 +16,10 @@ struct tls_identity {
     struct tls_options options;
     char *files[FILES];
     char *owner;
-    uv_mutex_t lock; /* Protects `stamps` and `context`. */
+    uv_mutex_t lock; /* Protects the following fields. */
     struct stamp stamps[FILES];
     struct tls_context *context;
+    int64_t retry_at_s; /* The Unix time at which a rejected certificate becomes valid, or 0. */
 };
 
 static void stat_files(const struct tls_identity *identity, struct stamp stamps[FILES])
@@ -60,14 +62,23 @@ static void reload_locked(struct tls_identity *identity, const struct stamp stam
 {
     struct tls_context *fresh;
     struct error error = ERROR_NONE;
+    int64_t now_s = time(NULL);
+    identity->retry_at_s = 0;
     memcpy(identity->stamps, stamps, sizeof identity->stamps);
     enum err err = read_files(identity, &fresh, &error);
     /*
-     * Do not replace a valid certificate with an expired one. If the current certificate has expired too,
+     * Do not replace a valid certificate with an invalid one. If the current certificate is invalid too,
      * accept the new files, because they may update the CA or the revocation list.
      */
-    if (err == EA_OK && !tls_context_is_expired(identity->context)) {
+    if (err == EA_OK && !tls_context_is_expired(identity->context) &&
+        tls_context_valid_from(identity->context) <= now_s) {
         err = check_expiry(identity, fresh, &error);
+        if (err == EA_OK && tls_context_valid_from(fresh) > now_s) {
+            identity->retry_at_s = tls_context_valid_from(fresh);
+            err = error_set(
+                &error, EA_CONFIG, "%s: certificate \"%s\" is not yet valid; it will be loaded in %lld s",
+                identity->owner, identity->files[CERT], (long long)(identity->retry_at_s - now_s));
+        }
         if (err != EA_OK) {
             tls_context_release(fresh);
         }
@@ -131,7 +142,7 @@ struct tls_context *tls_identity_acquire(struct tls_identity *identity)
     struct stamp stamps[FILES];
     uv_mutex_lock(&identity->lock);
     stat_files(identity, stamps);
-    if (have_changed(identity, stamps)) {
+    if (have_changed(identity, stamps) || (identity->retry_at_s != 0 && time(NULL) >= identity->retry_at_s)) {
         reload_locked(identity, stamps);
     }
     struct tls_context *context = identity->context;
