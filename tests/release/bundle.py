@@ -1,5 +1,6 @@
 """The bundle in roots without a C library. EA_TEST_ARCHITECTURES lists the architectures (default: amd64)."""
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -294,6 +295,18 @@ def test_every_package_has_a_version_and_a_license(base):
     for package in packages:
         for text in re.findall(r"/usr/share/(common-licenses/[\w.-]*\w)", (top / "licenses" / package).read_text()):
             assert (top / "licenses" / text).exists(), package
+
+
+def test_syft_finds_every_package(architecture, tmp_path):
+    syft = ROOT / ".deps/syft/bin/syft"
+    if not syft.exists():
+        pytest.skip("Syft is not installed; run tools/deps.sh portable")
+    run("tar", "-xzf", bundle_file(architecture), "-C", tmp_path)
+    report = run(syft, f"dir:{tmp_path}", "--override-default-catalogers=image", "--output=json", timeout=300,
+                 env={"HOME": str(tmp_path), "SYFT_CHECK_FOR_APP_UPDATE": "false"})
+    found = [[one["name"], one["version"], one["metadata"]["source"], one["metadata"]["sourceVersion"]]
+             for one in json.loads(report)["artifacts"] if one["type"] == "deb"]
+    assert sorted(found) == [line.split() for line in (tmp_path / "opt/election-agent/VERSIONS").read_text().splitlines()[1:]]
 
 
 def test_bundled_cas_are_loadable(base):
