@@ -13,7 +13,8 @@ from scenario import ask, with_asyncio
 
 WARNING = "using local:// instead of an agent"
 # Each of these would be an error with an agent.
-UNUSABLE_CREDENTIALS = {"ELECTION_BEARER": "two words", "ELECTION_BEARER_FILE": "/nonexistent/bearer", "ELECTION_TLS_CA": "/nonexistent/ca.pem"}
+UNUSABLE_CREDENTIALS = {"ELECTION_BEARER": "two words", "ELECTION_BEARER_FILE": "/nonexistent/bearer", "ELECTION_TLS_CA": "/nonexistent/ca.pem",
+                        "ELECTION_TLS_CERT": "/nonexistent/tls.crt"}
 
 
 def local_leader(rig, **options):

@@ -236,7 +236,8 @@ def test_a_port_setting_without_effect_causes_a_warning():
 
 
 def test_conflicting_variables_are_removed_and_electctl_uses_the_agent():
-    inherited = {"ELECTION_BEARER_FILE": "missing", "ELECTION_TLS_CA": "missing", "ELECTCTL_STORE": "redis://127.0.0.1:1",
+    inherited = {"ELECTION_BEARER_FILE": "missing", "ELECTION_TLS_CA": "missing", "ELECTION_TLS_CERT": "missing", "ELECTION_TLS_KEY": "missing",
+                 "ELECTCTL_STORE": "redis://127.0.0.1:1",
                  "ELECTCTL_REDIS": "redis://127.0.0.1:1", "ELECTCTL_TLS_CA": "missing", "ELECTCTL_TLS_CERT": "missing",
                  "ELECTCTL_TLS_KEY": "missing", "ELECTION_ENDPOINTS": "local://", "ELECTCTL_HOST": "127.0.0.1:1"}
     result = run("--store=memory", "--", ELECTCTL, "run", "job", "--", "env", env=inherited)

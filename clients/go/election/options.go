@@ -52,8 +52,9 @@ type Options struct {
 	// CAFile contains CA certificates in PEM format, and is reread for each new connection.
 	// Default: $ELECTION_TLS_CA.
 	CAFile string
-	// TLSConfig replaces CAFile, for example to present a client certificate. Elections with
-	// the same pointer share connections, so do not modify it after calling [New].
+	// TLSConfig replaces CAFile, and the client certificate in $ELECTION_TLS_CERT and
+	// $ELECTION_TLS_KEY. Elections with the same pointer share connections, so do not modify it
+	// after calling [New].
 	TLSConfig *tls.Config
 
 	// Logger receives leadership changes and failures. Default: [slog.Default].

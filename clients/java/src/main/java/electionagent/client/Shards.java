@@ -345,7 +345,7 @@ public final class Shards implements AutoCloseable {
       return this;
     }
 
-    /** Replaces the CA file, for example to present a client certificate. */
+    /** Replaces the CA file, $ELECTION_TLS_CERT and $ELECTION_TLS_KEY. */
     public Builder sslContext(SSLContext sslContext) {
       options.sslContext(sslContext);
       return this;

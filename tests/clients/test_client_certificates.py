@@ -1,0 +1,63 @@
+"""The client certificate in ELECTION_TLS_CERT and ELECTION_TLS_KEY. test_client_rotation.py renews it."""
+import shutil
+
+import pytest
+
+from harness import sdk
+
+pytestmark = pytest.mark.thorough
+
+ALGORITHMS = {"rsa": "rsa:2048", "p256": "ec -pkeyopt ec_paramgen_curve:P-256", "p521": "ec -pkeyopt ec_paramgen_curve:P-521", "ed25519": "ed25519"}
+
+
+@pytest.fixture(scope="module")
+def files(pki, tmp_path_factory):
+    """The forms that cert-manager writes. An intermediate CA issues the certificates, so a client must send its chain."""
+    home = shutil.copytree(pki, tmp_path_factory.mktemp("forms") / "pki")
+
+    def openssl(command):
+        return sdk.execute("openssl", *command.split(), cwd=home)
+
+    (home / "team.ext").write_text("basicConstraints=critical,CA:true\n")
+    intermediate = openssl("x509 -req -in stranger.csr -CA ca.crt -CAkey ca.key -extfile team.ext")
+    (home / "team.crt").write_text(intermediate)
+    for name, algorithm in ALGORITHMS.items():
+        openssl(f"req -new -newkey {algorithm} -nodes -subj /CN={name} -keyout {name}.pkcs8 -out next.csr")
+        (home / f"{name}.crt").write_text(openssl("x509 -req -in next.csr -CA team.crt -CAkey stranger.key -extfile client.ext") + intermediate)
+        if name != "ed25519":
+            openssl(f"pkey -in {name}.pkcs8 -traditional -out {name}.pkcs1")
+    (home / "combined.pem").write_text((home / "p521.pkcs1").read_text() + (home / "p521.crt").read_text())
+    openssl("pkey -in rsa.pkcs8 -outform DER -out key.der")
+    openssl("pkey -in rsa.pkcs8 -aes128 -passout pass:secret -out encrypted.key")
+    return home
+
+
+def variables(files, cert, key):
+    return {"ELECTION_TLS_CERT": cert and files / cert, "ELECTION_TLS_KEY": key and files / key}
+
+
+def test_every_pem_form_is_accepted(rig, files):
+    url = rig.secure_agent(files, TLS_CLIENT_CA=files / "ca.crt")
+    for cert, key in [("rsa.crt", "rsa.pkcs1"), ("rsa.crt", "rsa.pkcs8"), ("p256.crt", "p256.pkcs1"), ("ed25519.crt", "ed25519.pkcs8"),
+                      ("combined.pem", "combined.pem")]:
+        rig.retire(rig.leader(url, election=key, ca_file=files / "ca.crt", env=variables(files, cert, key)))
+
+
+def test_unusable_files_are_reported_with_the_conversion(rig, files):
+    for cert, key, advice in [("rsa.crt", "key.der", "openssl pkey"), ("rsa.crt", "encrypted.key", "openssl pkey"),
+                              ("worker.p12", "worker.p12", "openssl pkcs12"), ("p256.crt", "rsa.pkcs1", "matching pair"),
+                              ("rsa.crt", "", "set together")]:
+        candidate = rig.candidate(env=variables(files, cert, key))
+        error = candidate.expect("error")
+        assert error["type"] == "config" and "ELECTION_TLS_KEY" in error["message"] and advice in error["message"], error
+        rig.retire(candidate)
+
+
+def test_a_certificate_alone_selects_tls_with_the_default_cas(rig, files):
+    error = rig.candidate(rig.secure_agent(files).removeprefix("https://"), env=variables(files, "worker.crt", "worker.key")).expect("error")
+    assert error["type"] == "auth" and "certif" in error["message"], error
+
+
+def test_a_native_tls_object_overrides_the_variables(rig, files):
+    url = rig.secure_agent(files, TLS_CLIENT_CA=files / "ca.crt")
+    rig.leader(url, ca_file=files / "ca.crt", identity=files / "worker", env=variables(files, "missing", ""))
