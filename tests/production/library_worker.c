@@ -42,6 +42,8 @@ int main(int argc, char **argv)
     }
     config.agent_token = getenv("ELECTION_BEARER");
     config.agent_tls_ca = getenv("ELECTION_TLS_CA");
+    config.agent_tls_cert = getenv("ELECTION_TLS_CERT");
+    config.agent_tls_key = getenv("ELECTION_TLS_KEY");
     config.store = getenv("ELECTION_STORE");
     config.redis_prefix = getenv("ELECTION_PREFIX");
     if (getenv("ELECTION_REDIS_CLUSTER") != NULL) {
