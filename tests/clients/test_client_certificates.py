@@ -1,5 +1,6 @@
-"""The client certificate in ELECTION_TLS_CERT and ELECTION_TLS_KEY. test_client_rotation.py renews it."""
+"""The client certificate in ELECTION_TLS_CERT and ELECTION_TLS_KEY."""
 import shutil
+import time
 
 import pytest
 
@@ -41,6 +42,23 @@ def test_every_pem_form_is_accepted(rig, files):
     for cert, key in [("rsa.crt", "rsa.pkcs1"), ("rsa.crt", "rsa.pkcs8"), ("p256.crt", "p256.pkcs1"), ("ed25519.crt", "ed25519.pkcs8"),
                       ("combined.pem", "combined.pem")]:
         rig.retire(rig.leader(url, election=key, ca_file=files / "ca.crt", env=variables(files, cert, key)))
+
+
+@pytest.mark.timed
+def test_a_renewed_certificate_is_used_before_any_handshake_fails(rig, files, tmp_path):
+    def install(name, ca):
+        for source, target in ((f"{name}.crt", "tls.crt"), (f"{name}.key", "tls.key"), (ca, "clients.crt")):
+            shutil.copy(files / source, tmp_path / "next").rename(tmp_path / target)
+
+    install("worker", "ca.crt")
+    url = rig.secure_agent(files, TLS_CLIENT_CA=tmp_path / "clients.crt", GRPC_MAX_CONNECTION_AGE="1s")
+    leader = rig.leader(url, ca_file=files / "ca.crt", env=variables(tmp_path, "tls.crt", "tls.key"))
+    for name, ca in (("stranger", "other-ca.crt"), ("client", "ca.crt")):
+        install(name, ca)
+        time.sleep(1.2)  # the connection reaches its maximum age, and the files are due to be reread
+        rig.renews(leader)
+        rig.renews(leader)  # on a new connection
+    assert "certificate" not in leader.output and "certificate" not in rig.servers[-1].output
 
 
 def test_unusable_files_are_reported_with_the_conversion(rig, files):
