@@ -42,7 +42,7 @@ PATIENT = {"REDIS_OPERATION_TIMEOUT": "10s"}
 
 
 def ready_at_last(agent, node):
-    lines = [line for line in list(agent.log) if f"127.0.0.1:{node.port}" in line and "node" in line]
+    lines = [line for line in list(agent.log) if f'"node":"127.0.0.1:{node.port}"' in line]
     return bool(lines) and "node is ready" in lines[-1]
 
 
