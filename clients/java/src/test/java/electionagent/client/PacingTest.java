@@ -1,0 +1,23 @@
+package electionagent.client;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import java.util.stream.Stream;
+import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.TestFactory;
+
+final class PacingTest {
+  @TestFactory
+  Stream<DynamicTest> pacing() {
+    return Vectors.load("pacing.json").each("cases", PacingTest::check);
+  }
+
+  private static void check(Vectors row) {
+    long timeout = row.number("timeout");
+    long latency = row.number("latency");
+    long firstCopy = row.has("first_copy") ? row.number("first_copy") : Pacing.NEVER;
+    assertEquals(
+        new Pacing(timeout, row.number("limit"), firstCopy, row.number("interval")),
+        Pacing.of(row.string("method"), timeout, row.number("term"), latency, row.flag("private")));
+  }
+}
