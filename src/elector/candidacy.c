@@ -18,6 +18,11 @@
 #define RETRY_FIRST_US INT64_C(100000)
 #define RETRY_MAX_US   INT64_C(2000000)
 
+/* The range of a request's timeout, excluding a campaign's wait. */
+#define TIMEOUT_MIN_US  INT64_C(3000000)
+#define TIMEOUT_MAX_US  INT64_C(7500000)
+#define STOP_TIMEOUT_US INT64_C(1000000)
+
 const struct sm_state candidacy_states[CANDIDACY_STATES] = {
     [CANDIDACY_CAMPAIGNING] =
         {"standing", SM_TO(CANDIDACY_HOLDING) | SM_TO(CANDIDACY_RESIGNING) | SM_TO(CANDIDACY_STOPPED), false},
@@ -314,6 +319,24 @@ enum candidacy_action candidacy_next_action(struct candidacy *c, struct mono now
     }
     update_state(c, now);
     return CANDIDACY_NOTHING;
+}
+
+int64_t candidacy_timeout_us(const struct candidacy *c)
+{
+    if (c->stopped && c->failures == 0) {
+        return STOP_TIMEOUT_US; /* Shutdown is short, and must leave time for another connection. */
+    }
+    /*
+     * An agent can take half of the term on a slow store. A renewal gets half of what is left of its lease,
+     * so that it can be repeated if the connection is silent.
+     */
+    bool renews = c->pending == CANDIDACY_RENEW;
+    int64_t us =
+        (renews && mono_before(c->sent, c->valid_until) ? mono_sub(c->valid_until, c->sent) : c->term_us) / 2;
+    int64_t min_us =
+        c->pending != CANDIDACY_CAMPAIGN && c->term_us / 3 < TIMEOUT_MIN_US ? c->term_us / 3 : TIMEOUT_MIN_US;
+    us = us < min_us ? min_us : us > TIMEOUT_MAX_US ? TIMEOUT_MAX_US : us;
+    return c->pending == CANDIDACY_CAMPAIGN ? us + candidacy_campaign_wait_us(c) : us;
 }
 
 static void schedule_retry(struct candidacy *c, struct mono now)

@@ -102,7 +102,7 @@ class Exchange(http.server.BaseHTTPRequestHandler):
 
 
 def forward(exchange):
-    if re.match(r"/elections/[^/]+/events", exchange.path):
+    if re.match(r"/(elections|election/[^/]+)/[^/]+/events", exchange.path):
         exchange.stream()
     else:
         exchange.respond(*exchange.fetch())

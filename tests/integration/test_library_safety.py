@@ -15,9 +15,8 @@ def check_expiry_without_the_loop(a, b, stalled_at, ttl):
     assert a.ask("leader?", "leader ") == "leader 0 0"
     assert a.ask("down", "down ") == "down 7"
     assert b.wait("start")[1] > a.last_led()
-    assert a.find("stop ") is None
-    a.tell("go")
     a.wait("stopped")
+    a.tell("go")
     a.wait("change b ")
     assert a.leads() is False and b.leads()
 

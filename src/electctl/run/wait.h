@@ -10,7 +10,8 @@
 struct wait {
     struct leadership *leadership;
     struct run_attempt *attempt;
-    struct mono began;      /* when the wait began, or when the last hold-off ended */
+    struct mono began;      /* when the first connection attempt or the last hold-off ended */
+    struct mono login_end;  /* after this time, a pending connection no longer moves `began` */
     struct mono wait_end;   /* when --wait expires */
     struct mono checked_at; /* time of the last wait_check() */
     struct mono check_at;   /* when to call wait_check() again */

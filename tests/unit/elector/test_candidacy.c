@@ -515,12 +515,39 @@ static void at_most_one_leads_whatever_is_lost_and_soon_all_agree(void **state)
     }
 }
 
+static void timeouts_follow_the_term_and_the_remaining_lease(void **state)
+{
+    static const struct {
+        enum candidacy_action action;
+        int term_ms;
+        int left_ms;
+        int timeout_ms;
+        bool stopped;
+        unsigned failures;
+    } rows[] = {
+        {CANDIDACY_RENEW, 15000, 10000, 5000, false, 0}, {CANDIDACY_RENEW, 15000, 5000, 3000, false, 1},
+        {CANDIDACY_RENEW, 15000, 0, 7500, false, 3},     {CANDIDACY_RENEW, 3000, 1000, 1000, false, 1},
+        {CANDIDACY_RENEW, 60000, 40000, 7500, false, 0}, {CANDIDACY_CAMPAIGN, 15000, 0, 17500, false, 0},
+        {CANDIDACY_CAMPAIGN, 3000, 0, 6000, false, 0},   {CANDIDACY_RESIGN, 15000, 10000, 7500, false, 0},
+        {CANDIDACY_RESIGN, 15000, 10000, 1000, true, 0}, {CANDIDACY_RESIGN, 15000, 10000, 7500, true, 1},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        c = (struct candidacy){.pending = rows[i].action,
+                               .term_us = rows[i].term_ms * MS,
+                               .valid_until = {rows[i].left_ms * MS},
+                               .stopped = rows[i].stopped,
+                               .failures = rows[i].failures};
+        assert_int_equal(candidacy_timeout_us(&c), rows[i].timeout_ms * MS);
+    }
+}
+
 int main(int argc, char **argv)
 {
     if (argc > 1) {
         seeds = strtoull(argv[1], NULL, 10);
     }
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(timeouts_follow_the_term_and_the_remaining_lease),
         cmocka_unit_test(its_states_make_sense),
         cmocka_unit_test(a_failed_renewal_of_a_long_term_is_retried_within_a_second),
         cmocka_unit_test(it_leads_for_what_was_granted_counted_from_before_it_asked),

@@ -4,22 +4,43 @@
 
 struct dial dial;
 
+static void select_latest(void)
+{
+    while (dial.n_attempts > 0 && !dial.attempts[dial.n_attempts - 1].is_pending) {
+        dial.n_attempts--;
+    }
+    dial.connecting = dial.n_attempts > 0;
+    if (dial.connecting) {
+        dial.options = dial.attempts[dial.n_attempts - 1].options;
+        memcpy(dial.host, dial.attempts[dial.n_attempts - 1].host, sizeof dial.host);
+    }
+}
+
 struct connect *connect_open(struct loop *loop, const struct connect_options *options)
 {
-    assert_false(dial.connecting);
+    assert_true(dial.n_attempts < sizeof dial.attempts / sizeof dial.attempts[0]);
     assert_true(options->host.n < sizeof dial.host);
-    dial.options = *options;
-    memcpy(dial.host, options->host.p, options->host.n);
-    dial.host[options->host.n] = '\0';
-    dial.connecting = true;
+    struct connect *connect = &dial.attempts[dial.n_attempts++];
+    *connect = (struct connect){.options = *options, .is_pending = true};
+    memcpy(connect->host, options->host.p, options->host.n);
     dial.connects++;
-    return (struct connect *)(void *)&dial; /* opaque */
+    select_latest();
+    return connect;
 }
 
 void connect_cancel(struct connect *connect)
 {
+    assert_true(connect->is_pending);
+    connect->is_pending = false;
+    select_latest();
+}
+
+static struct connect_options take_latest(void)
+{
+    struct connect_options options = dial.options;
     assert_true(dial.connecting);
-    dial.connecting = false;
+    connect_cancel(&dial.attempts[dial.n_attempts - 1]);
+    return options;
 }
 
 static void peer_data(struct stream *stream, const uint8_t *bytes, size_t n)
@@ -29,7 +50,9 @@ static void peer_data(struct stream *stream, const uint8_t *bytes, size_t n)
 
 static void peer_closed(struct stream *stream, enum err reason)
 {
-    dial.peer = NULL;
+    if (dial.peer == stream) {
+        dial.peer = NULL;
+    }
 }
 
 int dial_set_up(void **state)
@@ -62,21 +85,19 @@ void dial_accept(size_t fragment)
 {
     static const struct stream_handler handler = {.on_data = peer_data, .on_closed = peer_closed};
     struct stream *ours;
-    assert_true(dial.connecting);
-    dial.connecting = false;
+    struct connect_options options = take_latest();
     buf_clear(&dial.asked);
     memstream_pair(dial.loop, &(struct memstream_options){.fragment = fragment}, &ours, &dial.peer);
     stream_start(dial.peer, &handler, NULL);
-    dial.options.done(dial.options.user, ours, EA_OK, NULL);
+    options.done(options.user, ours, EA_OK, NULL);
     dial_turn();
 }
 
 void dial_refuse(void)
 {
     struct error error;
-    assert_true(dial.connecting);
-    dial.connecting = false;
+    struct connect_options options = take_latest();
     (void)error_set(&error, EA_IO, "connection refused");
-    dial.options.done(dial.options.user, NULL, EA_IO, &error);
+    options.done(options.user, NULL, EA_IO, &error);
     dial_turn();
 }

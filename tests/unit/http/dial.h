@@ -13,7 +13,16 @@
 #include "memstream.h"
 #include "net/connect.h"
 
+/* A connection attempt. The functions below act on the latest one that is pending. */
+struct connect {
+    struct connect_options options;
+    char host[64];
+    bool is_pending;
+};
+
 struct dial {
+    struct connect attempts[8];
+    unsigned n_attempts;
     struct loop *loop;
     struct clock_fake clock;        /* stands still but for dial_wait_us() */
     struct connect_options options; /* of the connection that is wanted */

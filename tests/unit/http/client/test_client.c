@@ -98,7 +98,7 @@ static void a_server_that_takes_no_connection_is_passed_over(void **state)
     open_client("a:1, b ,c:3");
     send_it(false);
     assert_string_equal(dial.host, "a");
-    assert_int_equal(mono_sub(dial.options.deadline, dial.clock.mono), SECOND_US); /* its share */
+    assert_int_equal(mono_sub(dial.options.deadline, dial.clock.mono), 3 * SECOND_US);
     dial_refuse();
     assert_string_equal(dial.host, "b");
     assert_int_equal(dial.options.port, 80);
