@@ -39,6 +39,7 @@ class Candidate:
         self.proxy = FaultProxy(owner.rig.agent)
         self.proxy.default = self.serve
         term_ms = int(TERM * 1000)
+        self.worker: CClient | sdk.Adapter
         self.worker = (CClient(owner.client, self.proxy.url, self.name, term_ms) if owner.client in C_CLIENTS else
                        sdk.Adapter(sdk.adapter_command(owner.client), election="job", endpoints=self.proxy.url, term=term_ms, mode="supervise",
                                    journal=owner.rig.journal))

@@ -14,7 +14,7 @@ def operation(op: str, at: float, candidate: str = "a", token: int = 1, status: 
 
 
 GRANT = operation("campaign", 0)
-OVERLAP = {"works": [Work("a", 1, 0, 4, 4), Work("b", 2, 2)], "operations": [GRANT, operation("campaign", 2, "b", 2)]}
+OVERLAP: dict[str, Any] = {"works": [Work("a", 1, 0, 4, 4), Work("b", 2, 2)], "operations": [GRANT, operation("campaign", 2, "b", 2)]}
 
 
 @pytest.mark.parametrize("changes, stall, expected", [
