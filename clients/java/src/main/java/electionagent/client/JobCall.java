@@ -31,14 +31,16 @@ final class JobCall {
   final CompletableFuture<Void> cleanedUp = new CompletableFuture<>();
   final Lease lease;
   private final Config config;
+  private final Shortage shortage;
   private final Code code;
   private final ZonedDateTime scheduledAt;
   private final InstantSource clock;
   private final Stopwatch began;
   private volatile boolean called;
 
-  JobCall(Config config, Code code, Lease lease, ZonedDateTime scheduledAt, InstantSource clock) {
-    this.config = config;
+  JobCall(Session session, Code code, Lease lease, ZonedDateTime scheduledAt, InstantSource clock) {
+    config = session.config;
+    shortage = session.monitor.shortage;
     this.code = code;
     this.lease = lease;
     this.scheduledAt = scheduledAt;
@@ -64,8 +66,16 @@ final class JobCall {
   }
 
   private void run() {
-    returned.complete(call());
-    mayCleanUp.join();
+    Throwable error = call();
+    boolean valid = lease.isValid();
+    while (!returned.isDone() || !mayCleanUp.isDone()) {
+      try {
+        returned.complete(endOf(error, valid));
+        mayCleanUp.join();
+      } catch (RuntimeException | Error e) {
+        shortage.survive(e);
+      }
+    }
     try {
       code.afterRun.run();
     } catch (Throwable e) {
@@ -75,12 +85,13 @@ final class JobCall {
     }
   }
 
+  /** Returns what the task has thrown, or null. */
   @SuppressWarnings("try") // the block does not refer to the watchdog
-  private End call() {
+  private Throwable call() {
     lease.interruptOnCancel(code.cancelable ? thread : null);
     if (!lease.isValid()) {
       lease.detach();
-      return endNow(Result.ABORTED, null);
+      return null;
     }
     called = true;
     Throwable error = null;
@@ -90,11 +101,15 @@ final class JobCall {
       error = e;
     }
     lease.detach();
+    return error;
+  }
+
+  private End endOf(Throwable error, boolean valid) {
     if (lease.timeout() != null) {
       return endNow(Result.TIMEOUT, lease.timeout());
     }
     // Work that stops early also returns normally, but only if it can notice a cancellation.
-    if (!lease.isValid() && (code.cancelable || error != null)) {
+    if (!valid && (!called || code.cancelable || error != null)) {
       return endNow(Result.ABORTED, error);
     }
     return endNow(error == null ? Result.SUCCEEDED : Result.FAILED, error);

@@ -27,10 +27,12 @@ final class JobCommands {
 
   private final Config config;
   private final Client client;
+  private final Shortage shortage;
   private final Consumer<String> onCommand;
   private final Runnable wakeUp;
   private final Thread thread = Threads.daemon("election-commands", this::run);
   private volatile Stopwatch silence;
+  private volatile boolean stopped;
   private boolean hasSnapshot; // since the last check of all jobs
   private boolean hasObserved;
   private Stopwatch rechecked; // since a reconnection caused a check of all jobs
@@ -41,6 +43,7 @@ final class JobCommands {
     this.onCommand = onCommand;
     this.wakeUp = wakeUp;
     client = new Client(config.forKind(), "events");
+    shortage = new Monitor(config, false).shortage;
   }
 
   void start() {
@@ -52,6 +55,7 @@ final class JobCommands {
   }
 
   void stop() {
+    stopped = true;
     thread.interrupt();
     Threads.join(thread, JOIN_MILLIS);
   }
@@ -99,17 +103,27 @@ final class JobCommands {
 
   private void run() {
     try (var resources = Resources.acquire()) {
-      long backoff = MIN_BACKOFF_MILLIS;
-      for (int index = 0; ; index++) {
-        Stopwatch opened = config.clocks.start();
-        boolean denied = follow(resources, client.endpoint(index)) == 403;
-        boolean lasted = opened.elapsedMillis() > MAX_BACKOFF_MILLIS;
-        backoff = lasted ? MIN_BACKOFF_MILLIS : Math.min(2 * backoff, MAX_BACKOFF_MILLIS);
-        long delay = ThreadLocalRandom.current().nextLong(backoff / 2, backoff);
-        Thread.sleep(denied ? DENIED_BACKOFF_MILLIS : delay);
+      while (!stopped) {
+        try {
+          followEachEndpoint(resources);
+        } catch (RuntimeException | Error e) {
+          shortage.survive(e);
+        }
       }
     } catch (InterruptedException expected) {
       // From stop().
+    }
+  }
+
+  private void followEachEndpoint(Resources resources) throws InterruptedException {
+    long backoff = MIN_BACKOFF_MILLIS;
+    for (int index = 0; ; index++) {
+      Stopwatch opened = config.clocks.start();
+      boolean denied = follow(resources, client.endpoint(index)) == 403;
+      boolean lasted = opened.elapsedMillis() > MAX_BACKOFF_MILLIS;
+      backoff = lasted ? MIN_BACKOFF_MILLIS : Math.min(2 * backoff, MAX_BACKOFF_MILLIS);
+      long delay = ThreadLocalRandom.current().nextLong(backoff / 2, backoff);
+      Thread.sleep(denied ? DENIED_BACKOFF_MILLIS : delay);
     }
   }
 

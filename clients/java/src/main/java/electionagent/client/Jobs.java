@@ -42,6 +42,7 @@ public final class Jobs implements AutoCloseable {
 
   private final Config config;
   private final Client client;
+  private final Monitor monitor;
   private final String kind;
   private final AfterRun afterRun;
   private final InstantSource clock;
@@ -56,6 +57,7 @@ public final class Jobs implements AutoCloseable {
   private Jobs(Builder builder) {
     config = new Config(builder.options);
     client = new Client(config, "lease");
+    monitor = new Monitor(config, false);
     kind = builder.options.kind;
     afterRun = builder.afterRun;
     clock = builder.clock;
@@ -145,7 +147,7 @@ public final class Jobs implements AutoCloseable {
       thread.start();
       timer = thread;
     } else {
-      new Monitor(config, false).startedAfterClose();
+      monitor.startedAfterClose();
       finished.countDown();
     }
   }
@@ -244,18 +246,27 @@ public final class Jobs implements AutoCloseable {
     }
     try {
       while (!isClosed()) {
-        if (commands.takeRecheck()) {
-          jobs.values().forEach(JobRunner::markStale);
+        try {
+          sleep(startChecks());
+        } catch (RuntimeException | Error e) {
+          monitor.shortage.survive(e);
         }
-        long sleepMillis = MAX_SLEEP_MILLIS;
-        for (JobRunner job : jobs.values()) {
-          sleepMillis = Math.min(sleepMillis, job.poll(wakeUps::release));
-        }
-        sleep(sleepMillis);
       }
     } finally {
       commands.stop();
     }
+  }
+
+  /** Returns the milliseconds until the next check is due. */
+  private long startChecks() {
+    if (commands.takeRecheck()) {
+      jobs.values().forEach(JobRunner::markStale);
+    }
+    long sleepMillis = MAX_SLEEP_MILLIS;
+    for (JobRunner job : jobs.values()) {
+      sleepMillis = Math.min(sleepMillis, job.poll(wakeUps::release));
+    }
+    return sleepMillis;
   }
 
   private void reportSlowClose() {

@@ -99,7 +99,11 @@ final class Member {
   private void followAssignments() {
     try {
       while (!isStopped()) {
-        membership.next().ifPresentOrElse(this::apply, this::stopCandidates);
+        try {
+          membership.next().ifPresentOrElse(this::apply, this::stopCandidates);
+        } catch (RuntimeException | Error e) {
+          monitor.shortage.survive(e); // the next assignment starts the missing candidates
+        }
       }
     } catch (InterruptedException expected) {
       // From stop().
@@ -144,6 +148,7 @@ final class Member {
 
   private synchronized void apply(Set<Integer> shards) {
     assigned = shards;
+    candidates.values().removeIf(Candidate::hasDied);
     candidates.forEach((shard, candidate) -> candidate.setRetiring(!shards.contains(shard)));
     shards.forEach(this::startIfDue);
   }
@@ -163,13 +168,19 @@ final class Member {
         new Candidate(config, new Client(config, client), new Monitor(config, monitor), bound);
     candidate.session.accepted = accepted;
     candidate.result.whenComplete((returned, error) -> finished(shard, returned, error));
-    candidate.start();
-    candidates.put(shard, candidate);
+    Integer key = shard;
+    candidates.put(key, candidate);
+    try {
+      candidate.start();
+    } catch (OutOfMemoryError e) {
+      candidates.remove(key);
+      throw e;
+    }
   }
 
   private synchronized void finished(int shard, Boolean returned, Throwable error) {
     candidates.remove(shard);
-    if (error != null || returned) {
+    if (error == null ? returned : !(task.supervised() && Shortage.isCauseOf(error))) {
       end(error);
     }
     if (stopped) {

@@ -17,6 +17,7 @@ final class Monitor {
   private static final int MAX_CAUSES = 32;
 
   final WorkFailures work;
+  final Shortage shortage = new Shortage(this);
   Runnable onOutage = () -> {}; // set before the first request
   private final Set<String> overridden; // the options that were logged
   private final Config config;
