@@ -86,7 +86,7 @@ class Site:
 
     def remaining(self, name):
         lease = self.request("GET", f"/election/{name}")
-        assert lease.get("token") == self.tokens[name], f"{name} lost its lease"
+        assert lease.get("token") == self.tokens[name], f"{name} lost its lease: {lease}"
         return lease["expires_in"] / 1000
 
     def reconnect_and_renew(self):
