@@ -55,3 +55,13 @@ void window_release(struct window *window, const struct window_slot *slot, bool 
         window->base_us += (latency_us - window->base_us) / 4;
     }
 }
+
+void window_complete(struct window *window, const struct window_slot *slot,
+                     const struct election_request *request, struct mono now)
+{
+    if (request->is_cached) {
+        window_cancel(window, slot);
+    } else {
+        window_release(window, slot, request->err == EA_UNAVAILABLE, now);
+    }
+}

@@ -84,7 +84,7 @@ def test_leaders_go_ahead_of_other_campaigns(busy_agent, store, election, pb):
         "leaving": election.Handover.future(pb.HandoverRequest(election="leaving", leader="b", term=TERM)),
     }
     busy_agent.wait_for(lambda: all(name.encode() in store.commands[before:] for name in urgent), "the leaders' commands")
-    assert sum(f"flood-{i}-".encode() in store.commands for i in range(FLOOD)) < FLOOD / 4
+    assert sum(f"flood-{i}-".encode() in store.commands for i in range(FLOOD)) < FLOOD / 3
     store.resume()
     assert urgent.pop("campaigning").result(60).elected
     assert all(call.result(60).value for call in urgent.values())
@@ -98,11 +98,11 @@ def test_excess_requests_fail_and_the_overload_is_reported_each_time(busy_agent,
     for episode in 1, 2:
         calls = flood(busy_agent, store, election, pb, f"flood-{episode}")
         clock.advance(31, step=1)
-        busy_agent.wait_for(lambda: busy_agent.metric("election_agent_requests_in_flight", action="campaign") < FLOOD / 4, "the rejections")
+        busy_agent.wait_for(lambda: busy_agent.metric("election_agent_requests_in_flight", action="campaign") < FLOOD / 3, "the rejections")
         assert busy_agent.ready()
         store.resume()
         errors = [error for call in calls if (error := call.exception(60))]
-        assert FLOOD * 3 / 4 < len(errors) < FLOOD
+        assert FLOOD * 2 / 3 < len(errors) < FLOOD
         assert {(error.code(), error.details().split(":")[0]) for error in errors} == {(grpc.StatusCode.FAILED_PRECONDITION, "overloaded")}
         rejected += len(errors)
         assert busy_agent.metric(METRIC, resource="store") == rejected

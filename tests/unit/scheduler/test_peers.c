@@ -259,6 +259,37 @@ static void a_dead_agent_delays_the_next_waiter_briefly(void **state)
     assert_true(worse->elected);
 }
 
+static int64_t event_delay_ms;
+
+static int64_t get_event_delay_ms(struct store *store)
+{
+    return event_delay_ms;
+}
+
+static void a_resignation_leaves_the_best_waiter_time_to_notice_it(void **state)
+{
+    static const struct {
+        int64_t event_delay_ms;
+        bool resigns;
+        int64_t yield_ms;
+    } rows[] = {{1000, true, 1250}, {1000, false, 250}, {TERM_MS + 5000, true, TERM_MS + 250}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        setup(state);
+        event_delay_ms = rows[i].event_delay_ms;
+        world.ops.peers.event_delay_ms = get_event_delay_ms;
+        leader_sends(OP_CAMPAIGN, 0);
+        wait_at(1, "best", 6);
+        const struct candidate *worse = wait_at(0, "worse", 9);
+        world.agents[1].paused = true;
+        leader_sends(rows[i].resigns ? OP_RESIGN : OP_RENEW, 0);
+        run_ms((rows[i].resigns ? 0 : TERM_MS) + rows[i].yield_ms - 50);
+        assert_false(worse->elected);
+        run_ms(100);
+        assert_true(worse->elected);
+        teardown(state);
+    }
+}
+
 static void a_waiter_that_has_left_neither_delays_nor_preempts(void **state)
 {
     leader_sends(OP_CAMPAIGN, 0);
@@ -517,6 +548,7 @@ static void a_late_withdrawal_keeps_a_later_lease_of_the_same_name(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_resignation_leaves_the_best_waiter_time_to_notice_it),
         TEST(a_vacancy_goes_to_the_best_waiter_at_any_agent),
         TEST(the_order_also_holds_after_a_lock_delay),
         TEST(a_dead_agent_delays_the_next_waiter_briefly),

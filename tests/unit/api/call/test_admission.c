@@ -122,40 +122,72 @@ static void only_calls_for_existing_leases_pass_a_busy_store(void **state)
 
 static int64_t input_delay_ms;
 static bool was_prioritized;
+static bool is_first_of_read;
 
 static int64_t fake_input_delay_ms(const struct stream *stream)
 {
     return input_delay_ms;
 }
 
-static void fake_note_request(struct stream *stream, bool has_priority)
+static bool fake_note_request(struct stream *stream, bool has_priority)
 {
     was_prioritized = has_priority;
+    return is_first_of_read;
 }
 
-static void only_calls_for_existing_leases_survive_a_long_wait_to_be_read(void **state)
+static void only_urgent_calls_and_the_first_of_a_read_survive_a_long_wait(void **state)
 {
     static const struct stream_ops ops = {.input_delay_ms = fake_input_delay_ms,
                                           .note_request = fake_note_request};
     static struct stream stream = {.ops = &ops};
-    for (size_t i = 0; i < 2 * ARRAY_LENGTH(calls); i++) {
-        const struct call_row *row = &calls[i / 2];
+    for (size_t i = 0; i < 3 * ARRAY_LENGTH(calls); i++) {
+        const struct call_row *row = &calls[i / 3];
         assert_int_equal(fixture_setup(state), 0);
         struct fixture *fx = *state;
         elect(fx);
         fx->stream = &stream;
-        input_delay_ms = i % 2 == 0 ? 999 : 1000;
+        input_delay_ms = i % 3 == 0 ? 999 : 1000;
+        is_first_of_read = i % 3 == 2;
         was_prioritized = false;
         struct fake_exchange *call = rest_call(fx, row->method, row->path, row->body);
-        bool is_rejected = input_delay_ms == 1000 && !row->is_urgent && row->method != HTTP_METHOD_DELETE;
+        bool is_rejected = input_delay_ms == 1000 && !is_first_of_read && !row->is_urgent &&
+                           row->method != HTTP_METHOD_DELETE;
         if (call->finished != is_rejected || was_prioritized != row->is_urgent) {
-            fail_msg("row %zu after %d ms: status %d", i / 2, (int)input_delay_ms, call->status);
+            fail_msg("row %zu after %d ms: status %d", i / 3, (int)input_delay_ms, call->status);
         }
         if (is_rejected) {
             assert_answer(call, 412, ERROR(OVERLOAD_CPU_TEXT));
         }
         assert_int_equal(api_overload_total(fx->api, METRICS_OVERLOAD_CPU), is_rejected);
         assert_int_equal(end_all_calls(state), 0);
+    }
+}
+
+static void a_pipelined_store_gets_its_depth_whatever_the_window_is(void **state)
+{
+    struct fixture *fx = *state;
+    static struct store_ops ops;
+    ops = *fx->store.base.ops;
+    ops.is_pipelined = true;
+    fx->store.base.ops = &ops;
+    for (unsigned i = 0; i < 300; i++) {
+        read_leader(fx);
+    }
+    assert_int_equal(fx->store.n, 256);
+    add_waiters(fx, 300);
+    assert_int_equal(fx->store.n, 512);
+}
+
+static void a_cached_result_is_not_the_latency_of_the_store(void **state)
+{
+    struct fixture *fx = *state;
+    for (int is_cached = 1; is_cached >= 0; is_cached--) {
+        read_leader(fx);
+        struct election_request *request = fixture_take(fx);
+        request->is_cached = is_cached;
+        fixture_decide(request, EA_NOT_FOUND);
+        assert_int_equal(fx->worker->admission.window.base_us > 0, is_cached);
+        assert_int_equal(fx->worker->admission.window.in_flight, 0);
     }
 }
 
@@ -319,8 +351,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_calls_for_existing_leases_pass_a_busy_store),
-        cmocka_unit_test(only_calls_for_existing_leases_survive_a_long_wait_to_be_read),
+        cmocka_unit_test(only_urgent_calls_and_the_first_of_a_read_survive_a_long_wait),
 #define T(name) cmocka_unit_test_setup_teardown(name, fixture_setup, end_all_calls)
+        T(a_pipelined_store_gets_its_depth_whatever_the_window_is),
+        T(a_cached_result_is_not_the_latency_of_the_store),
         T(a_former_leader_waits_like_other_candidates),
         T(a_request_fails_after_half_of_its_time),
         T(the_queues_alternate_and_skip_clients_that_have_left),

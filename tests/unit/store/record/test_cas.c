@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -20,7 +21,12 @@ static struct record_fixture {
     struct cas_call *call;     /* The latest call to the back end. */
     struct cas_record written; /* The record of the latest write. */
     bool accepts_cached;       /* For the next requests. */
-    struct election_request requests[4];
+    bool may_share_write;
+    uint64_t token;
+    int32_t term_cut_ms;
+    char history
+        [32]; /* A letter for each read, write and cancellation, and the index of each completed request. */
+    struct election_request requests[6];
     size_t n_requests;
 } fx;
 
@@ -32,20 +38,35 @@ static const struct cas_record lease = {.version = "1",
                                         .nonce = 11,
                                         .checkpoint = {"running", 7}};
 
+static void note(char step)
+{
+    size_t n = strlen(fx.history);
+    assert_true(n + 1 < sizeof fx.history);
+    fx.history[n] = step;
+}
+
 static void on_read(struct cas_store *store, struct cas_call *call)
 {
+    note('r');
     fx.call = call;
 }
 
 static void on_write(struct cas_store *store, struct cas_call *call, const struct cas_record *record)
 {
     fx.call = call;
+    note('w');
     cas_record_copy(&fx.written, record);
 }
 
-static void on_cancel(struct cas_store *store, struct cas_call *call) {}
+static void on_cancel(struct cas_store *store, struct cas_call *call)
+{
+    note('x');
+}
 
-static void on_done(struct election_request *request) {}
+static void on_done(struct election_request *request)
+{
+    note((char)('0' + (request - fx.requests)));
+}
 
 static void advance_ms(int64_t ms)
 {
@@ -94,7 +115,10 @@ static const struct election_request *submit(enum election_op op, const char *ca
                                          .election = STR("e"),
                                          .candidate = str_of(candidate),
                                          .after = STR(""),
-                                         .term_ms = TERM_MS,
+                                         .checkpoint = STR("next"),
+                                         .term_ms = TERM_MS - fx.term_cut_ms,
+                                         .token = fx.token,
+                                         .may_share_write = fx.may_share_write,
                                          .accepts_cached = fx.accepts_cached,
                                          .page_size = 10,
                                          .start = fx.clock.mono,
@@ -121,12 +145,61 @@ static void a_call_that_starts_ahead_of_a_queued_renewal_is_marked(void **state)
     open_store();
     submit(OP_GET, "");
     assert_true(fx.call != NULL && !fx.call->delays_renewal);
-    submit(OP_GET, "");
+    submit(OP_RESIGN, "other");
     submit(OP_RENEW, "leader");
     cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_DONE, .record = &lease});
     advance_ms(1);
     assert_true(fx.call->delays_renewal);
     close_store();
+}
+
+/*
+ * The letters are G for OP_GET, C for another candidate's campaign, K for a checkpoint, and R for a renewal. The other
+ * renewals have a shorter term (S), a wrong token (T) or leader (L), or need their own write (V).
+ */
+static void submit_letter(char letter)
+{
+    enum election_op op = letter == 'G'   ? OP_GET
+                          : letter == 'C' ? OP_CAMPAIGN
+                          : letter == 'K' ? OP_SET_CHECKPOINT
+                                          : OP_RENEW;
+    fx.may_share_write = op == OP_RENEW && letter != 'V';
+    fx.token = letter == 'T' ? 2 : 1;
+    fx.term_cut_ms = letter == 'S';
+    submit(op, letter == 'C' || letter == 'L' ? "other" : "leader");
+}
+
+static void a_renewal_goes_ahead_of_reads_and_its_copies_share_a_write(void **state)
+{
+    static const struct {
+        const char *requests;
+        bool cancels_cheaply;
+        const char *history;
+    } rows[] = {
+        {"GCR", true, "rxw201"},    {"GCR", false, "r0w21"},  {"GKCR", true, "r0w1w32"},
+        {"GCT", true, "r0r12"},     {"GCL", true, "r0r12"},   {"GRR", true, "rxw10w2"},
+        {"RRRRR", true, "w0w1234"}, {"RRGR", true, "w0w132"}, {"RRKR", true, "w0w1w2w3"},
+        {"RRS", true, "w0w1w2"},    {"RRV", true, "w0w1w2"},  {"RVR", true, "w0w1w2"},
+        {"RRGT", true, "w0w123"},   {"RRGL", true, "w0w123"},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        open_store();
+        struct cas_backend backend = *fx.store.backend;
+        backend.cancels_cheaply = rows[i].cancels_cheaply;
+        fx.store.backend = &backend;
+        cas_record_copy(&fx.written, &lease);
+        for (const char *letter = rows[i].requests; *letter != '\0'; letter++) {
+            submit_letter(*letter);
+        }
+        for (char version = '2'; fx.call != NULL; version++) {
+            struct cas_call *call = fx.call;
+            fx.call = NULL;
+            fx.written.version[0] = version;
+            cas_call_done(call, &(struct cas_result){.outcome = CAS_DONE, .record = &fx.written});
+        }
+        assert_string_equal(fx.history, rows[i].history);
+        close_store();
+    }
 }
 
 static struct election_id id_of(const char *key)
@@ -283,6 +356,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_list_omits_an_expired_leader_before_a_read_confirms_the_expiry),
         cmocka_unit_test(a_call_that_starts_ahead_of_a_queued_renewal_is_marked),
+        cmocka_unit_test(a_renewal_goes_ahead_of_reads_and_its_copies_share_a_write),
         cmocka_unit_test(a_short_renewal_needs_the_record_that_it_renews),
         cmocka_unit_test(only_the_active_lease_of_another_candidate_is_returned_from_the_cache),
         cmocka_unit_test(the_shortest_foreign_lease_follows_the_leases),
