@@ -121,9 +121,10 @@ def test_the_expiry_metric_covers_each_client_ca_that_has_no_renewal(secure, pki
     now, port = int(time.time()), free_port()
     for name, subject, hours in (("tls", "server", 4), ("old", "client", 1), ("renewed", "client", 3), ("other", "worker", 5)):
         issue(pki, subject, f"{name}.crt", now + 3600 * hours)
+    openssl(pki, "x509 -in old.crt -signkey worker.key -days 1 -out rekeyed.crt")  # the same subject, which does not verify the old clients
     agent = listening(secure(TLS_CERT=pki / "tls.crt", TLS_CLIENT_CA=concatenate(pki, "cas", "ca.crt"), ADMIN_PORT=port, ADMIN_TLS="false"))
     agent.http_port = port
-    for names, hours in (("other", 4), ("old", 1), ("other old", 1), ("old renewed other", 3)):
+    for names, hours in (("other", 4), ("old", 1), ("other old", 1), ("old renewed other", 3), ("old rekeyed", 1)):
         concatenate(pki, "next", *(f"{name}.crt" for name in names.split())).rename(pki / "cas")
         assert agent.metric("election_agent_tls_certificate_expiry_seconds") == now + 3600 * hours, names
 

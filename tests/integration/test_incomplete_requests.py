@@ -73,3 +73,18 @@ def test_the_oldest_stalled_http1_request_gets_503(agents):
             last.sendall(body[1:])
             assert last.recv(12) == b"HTTP/1.1 200"
             stack.close()
+
+
+def test_one_connection_can_start_all_of_its_streams_at_once(agents):
+    count = 3000
+    agent = agents(THREADS=8, LIMIT_STREAMS=count).start()
+    streams, head = range(1, 2 * count, 2), h2.request(b"/grpc.health.v1.Health/Check", b"POST", h2.GRPC)
+    with contextlib.closing(h2.Connection(agent.grpc_port)) as connection:
+        connection.send(b"".join(h2.frame(h2.HEADERS, h2.END_HEADERS, i, head) for i in streams) +
+                        b"".join(h2.frame(h2.DATA, h2.END_STREAM, i, bytes(5)) for i in streams))
+        for kind, flags, *_ in connection.frames():
+            assert kind != h2.RST_STREAM
+            count -= kind == h2.HEADERS and bool(flags & h2.END_STREAM)
+            if count == 0:
+                break
+    assert count == 0
