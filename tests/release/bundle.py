@@ -168,7 +168,7 @@ def test_libraries_and_configuration_of_the_image_are_ignored(trusting, urls, st
 
 
 @pytest.mark.parametrize("program, added", [
-    ("election-agent", {"ELECTION_ENDPOINTS", "ELECTION_BEARER", "ELECTCTL_HOST", "ELECTCTL_BEARER"}),
+    ("election-agent", {"ELECTION_ENDPOINTS", "ELECTION_PRIVATE_ENDPOINT", "ELECTION_BEARER", "ELECTCTL_HOST", "ELECTCTL_BEARER"}),
     ("electctl", {"ELECTION_TOKEN", "ELECTION_NAME", "ELECTION_CANDIDATE"})])
 def test_only_the_command_gets_the_loader_variables(trusting, urls, program, added):
     compile_c("void _exit(int); __attribute__((constructor)) void fail(void) { _exit(99); }", trusting.directory / "lib/preload.so", "-shared", "-fPIC")
