@@ -35,7 +35,7 @@ func runLeaders() {
 	candidate := map[string]func(string){"library": withLibrary, "hold": withHold, "etcd": withEtcd}[*client]
 	go func() {
 		for i := range 2 * *elections {
-			go candidate(fmt.Sprint("e", i%*elections))
+			go candidate(fmt.Sprint(*prefix, i%*elections))
 			time.Sleep(rampUp / time.Duration(2**elections))
 		}
 	}()

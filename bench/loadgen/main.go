@@ -16,6 +16,7 @@ const term = 15 * time.Second
 var (
 	address     = flag.String("address", "", "host and port of the server")
 	elections   = flag.Int("elections", 125, "number of elections that have a leader")
+	prefix      = flag.String("prefix", "e", "leaders: the beginning of the election names")
 	duration    = flag.Duration("duration", 20*time.Second, "time after which the program exits")
 	client      = flag.String("client", "library", "leaders: library, hold or etcd")
 	caFile      = flag.String("ca", "", "leaders: CA certificate, which enables TLS")
