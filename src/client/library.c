@@ -475,9 +475,8 @@ static bool is_condition_met(const struct election *e, enum election_until until
 }
 
 /*
- * Returns the time at which election_wait() must wake up: the earlier of `end` and the lease deadline. The
- * lease deadline is included because the condition variable is not necessarily signaled when the lease
- * expires.
+ * Returns the time at which election_wait() must wake up: the earlier of `end` and max_drift after the last
+ * renewal. The leadership ends then, and the condition variable is not necessarily signaled.
  */
 static struct mono next_check(const struct election *e, struct mono end)
 {

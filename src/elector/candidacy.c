@@ -327,8 +327,8 @@ int64_t candidacy_timeout_us(const struct candidacy *c)
         return STOP_TIMEOUT_US; /* Shutdown is short, and must leave time for another connection. */
     }
     /*
-     * An agent can take half of the term on a slow store. A renewal gets half of what is left of its lease,
-     * so that it can be repeated if the connection is silent.
+     * Half of the term covers the third that an agent allows a slow store. A renewal gets half of what is left
+     * of its lease, so that it can be repeated if the connection is silent.
      */
     bool renews = c->pending == CANDIDACY_RENEW;
     int64_t us =
