@@ -161,12 +161,12 @@ def shared_leaders(trial: Trial) -> Result:
     agents, count = trial.start_agents(), trial.row.count
     fleets = [trial.start_candidates(order, count, "live-") for order in (agents, agents[::-1])]
     wait_for(lambda: len(lines_with("started live-", fleets)) >= count, "all leaders")
-    time.sleep(1)
+    time.sleep(6)  # an agent's waiters poll every second during its first 10 s
     elect(agents[0], "dead-", DEAD_LEADERS, TERM_S)
 
     def totals() -> list[float]:
         writes = [agent.metric("election_agent_store_operation_duration_seconds_count", operation=name) or 0
-                  for agent in agents for name in ("update", "look")]
+                  for agent in agents for name in ("update", "set")]
         return [sum(writes), *(len(lines_with(text, fleets)) for text in ("renewed ", "started ", "stopped ", FAILED))]
 
     before = totals()

@@ -202,6 +202,27 @@ static void a_renewal_goes_ahead_of_reads_and_its_copies_share_a_write(void **st
     }
 }
 
+static void a_conflict_that_returns_the_record_needs_no_read(void **state)
+{
+    static const struct {
+        bool has_record;
+        uint64_t token;
+        const char *history;
+    } rows[] = {{false, 1, "wr"}, {true, 1, "ww"}, {true, 2, "w0"}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        open_store();
+        struct cas_record current = lease;
+        current.version[0] = '2';
+        current.token = rows[i].token;
+        fx.token = 1;
+        (void)submit(OP_RENEW, "leader");
+        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_CONFLICT,
+                                                    .record = rows[i].has_record ? &current : NULL});
+        assert_string_equal(fx.history, rows[i].history);
+        close_store();
+    }
+}
+
 static struct election_id id_of(const char *key)
 {
     struct election_id id;
@@ -357,6 +378,7 @@ int main(void)
         cmocka_unit_test(a_list_omits_an_expired_leader_before_a_read_confirms_the_expiry),
         cmocka_unit_test(a_call_that_starts_ahead_of_a_queued_renewal_is_marked),
         cmocka_unit_test(a_renewal_goes_ahead_of_reads_and_its_copies_share_a_write),
+        cmocka_unit_test(a_conflict_that_returns_the_record_needs_no_read),
         cmocka_unit_test(a_short_renewal_needs_the_record_that_it_renews),
         cmocka_unit_test(only_the_active_lease_of_another_candidate_is_returned_from_the_cache),
         cmocka_unit_test(the_shortest_foreign_lease_follows_the_leases),
