@@ -161,7 +161,7 @@ def shared_leaders(trial: Trial) -> Result:
     agents, count = trial.start_agents(), trial.row.count
     fleets = [trial.start_candidates(order, count, "live-") for order in (agents, agents[::-1])]
     wait_for(lambda: len(lines_with("started live-", fleets)) >= count, "all leaders")
-    time.sleep(6)  # an agent's waiters poll every second during its first 10 s
+    time.sleep(1)
     elect(agents[0], "dead-", DEAD_LEADERS, TERM_S)
 
     def totals() -> list[float]:

@@ -24,6 +24,7 @@ static struct record_fixture {
     bool may_share_write;
     uint64_t token;
     int32_t term_cut_ms;
+    int64_t timeout_ms; /* 0 for none. */
     char history
         [32]; /* A letter for each read, write and cancellation, and the index of each completed request. */
     struct election_request requests[6];
@@ -110,21 +111,22 @@ static const struct election_request *submit(enum election_op op, const char *ca
 {
     struct election_request *request = &fx.requests[fx.n_requests++];
     advance_ms(1);
-    *request = (struct election_request){.op = op,
-                                         .kind = STR("k"),
-                                         .election = STR("e"),
-                                         .candidate = str_of(candidate),
-                                         .after = STR(""),
-                                         .checkpoint = STR("next"),
-                                         .term_ms = TERM_MS - fx.term_cut_ms,
-                                         .token = fx.token,
-                                         .may_share_write = fx.may_share_write,
-                                         .accepts_cached = fx.accepts_cached,
-                                         .page_size = 10,
-                                         .start = fx.clock.mono,
-                                         .deadline = MONO_NEVER,
-                                         .arena = &fx.arena,
-                                         .done = on_done};
+    *request = (struct election_request){
+        .op = op,
+        .kind = STR("k"),
+        .election = STR("e"),
+        .candidate = str_of(candidate),
+        .after = STR(""),
+        .checkpoint = STR("next"),
+        .term_ms = TERM_MS - fx.term_cut_ms,
+        .token = fx.token,
+        .may_share_write = fx.may_share_write,
+        .accepts_cached = fx.accepts_cached,
+        .page_size = 10,
+        .start = fx.clock.mono,
+        .deadline = fx.timeout_ms > 0 ? mono_add_ms(fx.clock.mono, fx.timeout_ms) : MONO_NEVER,
+        .arena = &fx.arena,
+        .done = on_done};
     cas_submit(&fx.store.store, 0, request);
     advance_ms(1);
     return request;
@@ -206,7 +208,7 @@ static void a_conflict_that_returns_the_record_needs_no_read(void **state)
 {
     static const struct {
         bool has_record;
-        uint64_t token;
+        int64_t token;
         const char *history;
     } rows[] = {{false, 1, "wr"}, {true, 1, "ww"}, {true, 2, "w0"}};
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
@@ -218,6 +220,37 @@ static void a_conflict_that_returns_the_record_needs_no_read(void **state)
         (void)submit(OP_RENEW, "leader");
         cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_CONFLICT,
                                                     .record = rows[i].has_record ? &current : NULL});
+        assert_string_equal(fx.history, rows[i].history);
+        close_store();
+    }
+}
+
+static void a_call_to_a_slow_back_end_can_outlast_its_request(void **state)
+{
+    static const struct {
+        char request;
+        bool enforces_deadlines;
+        int64_t response_ms;
+        int64_t limit_ms;
+        const char *history; /* At the request's deadline. */
+    } rows[] = {
+        {'R', true, 150, 500, "r0w"},   {'R', true, 250, 1000, "r0w1"}, {'R', true, 1000, 3000, "r0w1"},
+        {'G', true, 250, 1000, "r0r1"}, {'K', true, 250, 500, "r0w"},   {'R', false, 250, 500, "r0wx1r"},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        open_store();
+        struct cas_backend backend = *fx.store.backend;
+        backend.enforces_deadlines = rows[i].enforces_deadlines;
+        backend.timeout_text = "timeout";
+        fx.store.backend = &backend;
+        submit_letter('G');
+        advance_ms(rows[i].response_ms);
+        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_DONE, .record = &lease});
+        fx.timeout_ms = 500;
+        submit_letter(rows[i].request);
+        /* submit() advances the clock by a few milliseconds. */
+        assert_int_equal(mono_sub(fx.call->deadline, fx.requests[1].start) / 10000, rows[i].limit_ms / 10);
+        advance_ms(fx.timeout_ms);
         assert_string_equal(fx.history, rows[i].history);
         close_store();
     }
@@ -379,6 +412,7 @@ int main(void)
         cmocka_unit_test(a_call_that_starts_ahead_of_a_queued_renewal_is_marked),
         cmocka_unit_test(a_renewal_goes_ahead_of_reads_and_its_copies_share_a_write),
         cmocka_unit_test(a_conflict_that_returns_the_record_needs_no_read),
+        cmocka_unit_test(a_call_to_a_slow_back_end_can_outlast_its_request),
         cmocka_unit_test(a_short_renewal_needs_the_record_that_it_renews),
         cmocka_unit_test(only_the_active_lease_of_another_candidate_is_returned_from_the_cache),
         cmocka_unit_test(the_shortest_foreign_lease_follows_the_leases),
