@@ -419,6 +419,28 @@ static void a_quiet_waiter_preempts_although_every_report_of_the_priority_was_lo
     assert_int_equal(world.messages, messages + 1);
 }
 
+static void an_old_announcement_does_not_hide_a_recent_one_of_equal_priority(void **state)
+{
+    struct scheduler_worker *worker = scheduler_worker(world.agents[0].scheduler, 0);
+    struct election_request renewal = leader_sends(OP_CAMPAIGN, 0);
+    struct peer_message message = {.type = PEER_STEP_DOWN,
+                                   .kind = STR("k"),
+                                   .election = STR("e"),
+                                   .token = renewal.lease.token,
+                                   .candidate = STR("old"),
+                                   .priority = 1};
+    peers_receive(worker, &message);
+    run_ms(1500);
+    message.candidate = STR("worse");
+    message.priority = 2;
+    peers_receive(worker, &message);
+    assert_true(successor_is("old", (struct election_options){0}));
+    message.candidate = STR("recent");
+    message.priority = 1;
+    peers_receive(worker, &message);
+    assert_true(successor_is("recent", (struct election_options){0}));
+}
+
 static void a_remote_namesake_with_a_better_priority_preempts(void **state)
 {
     leader_sends(OP_CAMPAIGN, 0);
@@ -559,6 +581,7 @@ int main(void)
         TEST(the_target_completes_a_handover_whose_agent_is_paused),
         TEST(a_handover_survives_a_pause_of_all_agents),
         TEST(a_quiet_waiter_preempts_although_every_report_of_the_priority_was_lost),
+        TEST(an_old_announcement_does_not_hide_a_recent_one_of_equal_priority),
         TEST(a_remote_namesake_with_a_better_priority_preempts),
         TEST(an_abandoned_call_keeps_a_lease_that_was_handed_over),
         TEST(waiters_fail_after_three_seconds_without_the_store),
