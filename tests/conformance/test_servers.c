@@ -34,9 +34,9 @@ static void elections_that_nobody_uses_ask_nothing_of_the_servers(void **state)
     for (int again = 0; again < 2; again++) {
         use(b);
         pass_s(b, FORGOTTEN_S, 5);
-        uint64_t before = servers_calls(b->servers, "eval"); /* of looks at nodes */
+        uint64_t before = servers_calls(b->servers, "evalsha"); /* polls of the nodes */
         pass_s(b, WATCHED_S, 1);
-        uint64_t calls = servers_calls(b->servers, "eval") - before;
+        uint64_t calls = servers_calls(b->servers, "evalsha") - before;
         const struct servers_plan *plan = b->row->plan;
         assert_in_range(calls, 1, 2U * WATCHED_S * plan->nodes * plan->each * b->workers);
     }
