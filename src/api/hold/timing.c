@@ -1,14 +1,15 @@
 #include "api/hold/timing.h"
 
+#include "api/call/ticks.h"
 #include "core/lease.h"
 
 #define US_PER_MS INT64_C(1000)
 
 /*
  * Renewal times are rounded to a multiple of a batch interval, so that many renewals reach the store
- * together. The batch interval is one thirtieth of the term, but at most BATCH_MAX_US.
+ * together. The batch interval is one thirtieth of the term, but at most that of the agent's ticks.
  */
-#define BATCH_MAX_US (64 * US_PER_MS)
+#define BATCH_MAX_US (TICKS_INTERVAL_MS * US_PER_MS)
 
 static int64_t term_fraction_us(const struct hold_timing *hold, int64_t divisor)
 {
@@ -18,6 +19,11 @@ static int64_t term_fraction_us(const struct hold_timing *hold, int64_t divisor)
 static int64_t batch_interval_us(const struct hold_timing *hold)
 {
     return term_fraction_us(hold, 30) < BATCH_MAX_US ? term_fraction_us(hold, 30) : BATCH_MAX_US;
+}
+
+static struct mono round_down(const struct hold_timing *hold, int64_t at_us)
+{
+    return (struct mono){at_us - (at_us - hold->tick_phase_ms * US_PER_MS) % batch_interval_us(hold)};
 }
 
 bool hold_is_silent(const struct hold_timing *hold, struct mono now)
@@ -40,7 +46,7 @@ static void schedule_renewal(struct hold_timing *hold)
      */
     bool follows_heartbeats = hold->has_heartbeats && hold->drain_deadline.us == MONO_NEVER.us;
     int64_t at = hold->start.us + term_fraction_us(hold, follows_heartbeats ? 2 : 3);
-    hold->renew_at.us = at - at % batch_interval_us(hold);
+    hold->renew_at = round_down(hold, at);
     if (hold->drain_deadline.us != MONO_NEVER.us) {
         int64_t valid_us = mono_sub(lease_valid_until(hold->start, hold->term_ms), hold->start);
         struct mono last =
@@ -73,7 +79,7 @@ bool hold_heartbeat(struct hold_timing *hold, struct mono now)
         return false;
     }
     int64_t at = now.us + batch_interval_us(hold) - 1;
-    hold->renew_at = mono_min(hold->renew_at, (struct mono){at - at % batch_interval_us(hold)});
+    hold->renew_at = mono_min(hold->renew_at, round_down(hold, at));
     return true;
 }
 

@@ -45,7 +45,7 @@ static void those_who_renew_at_nearly_the_same_time_renew_together(void **state)
         hold_elected(&b, 2, at_ms(ms + 8));
         together += hold_next_due(&a).us == hold_next_due(&b).us;
     }
-    assert_in_range(together, 850, 900);
+    assert_in_range(together, 820, 860);
 }
 
 static void what_cannot_be_renewed_is_lost_when_its_validity_is_over(void **state)
