@@ -23,3 +23,20 @@ func TestPacing(t *testing.T) {
 		}
 	}
 }
+
+func TestRoutineRenewals(t *testing.T) {
+	type table struct {
+		Cases map[string]struct {
+			Term, Remaining, Latency, Interval time.Duration
+			Failures                           int
+			Routine                            bool
+		}
+	}
+	const ms = time.Millisecond
+	for name, row := range nonEmpty(t, fromJSON[table](vectors("routine.json")).Cases) {
+		routine := isRoutine(row.Term*ms, row.Remaining*ms, row.Latency*ms, row.Failures)
+		if interval := maxRenewalInterval(row.Term * ms); routine != row.Routine || interval != row.Interval*ms {
+			t.Errorf("%s: got %v and %v, want %v and %v", name, routine, interval, row.Routine, row.Interval*ms)
+		}
+	}
+}

@@ -12,6 +12,20 @@ final class PacingTest {
     return Vectors.load("pacing.json").each("cases", PacingTest::check);
   }
 
+  @TestFactory
+  Stream<DynamicTest> routineRenewals() {
+    return Vectors.load("routine.json").each("cases", PacingTest::checkRoutine);
+  }
+
+  private static void checkRoutine(Vectors row) {
+    long term = row.number("term");
+    long remaining = row.number("remaining");
+    assertEquals(
+        row.flag("routine"),
+        Pacing.isRoutine(term, remaining, row.number("latency"), row.number("failures")));
+    assertEquals(row.number("interval"), Pacing.maxRenewalIntervalMillis(term));
+  }
+
   private static void check(Vectors row) {
     long timeout = row.number("timeout");
     long latency = row.number("latency");
