@@ -1,6 +1,7 @@
 """Helpers of the benchmarks: CPU time and memory of a process, load generators, nginx as a reference, and tables."""
 import dataclasses
 import json
+import os
 import pathlib
 import re
 import resource
@@ -8,7 +9,8 @@ import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from typing import TypeVar
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests" / "integration"))
@@ -17,6 +19,9 @@ from harness.agent import BUILD, Agent, free_port, wait_for  # noqa: E402
 __all__ = ["BUILD", "Agent", "free_port", "wait_for"]  # re-exported
 
 CONNECTIONS = 100
+LOADGEN = BUILD / "bench/loadgen"
+
+T = TypeVar("T")
 
 # Some benchmarks open 10,000 connections.
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
@@ -29,6 +34,26 @@ def require_optimized(build: pathlib.Path) -> None:
     level = next(option["value"] for option in json.loads(path.read_text()) if option["name"] == "optimization")
     if level not in ("2", "3"):
         raise SystemExit(f"{build} is built with optimization level {level}; run `make build` in its checkout")
+
+
+def go(directory: pathlib.Path, *arguments: str) -> None:
+    installed = ROOT / ".deps/go-nocgo/bin/go"
+    subprocess.run([installed if installed.exists() else "go", *arguments], cwd=directory, env={**os.environ, "GOWORK": "off"}, check=True, timeout=1800)
+
+
+def build_loadgen() -> None:
+    go(ROOT / "bench/loadgen", "build", "-o", str(LOADGEN))
+
+
+def alternate(rounds: int, measures: Sequence[Callable[[], T]]) -> list[list[T]]:
+    """Calls each function once per round, and reverses their order after each round. Returns the results of each function."""
+    results: list[list[T]] = [[] for _ in measures]
+    pairs = list(zip(measures, results))
+    for _ in range(rounds):
+        for measure, samples in pairs:
+            samples.append(measure())
+        pairs.reverse()
+    return results
 
 
 def cpu_seconds(pid: int) -> float:

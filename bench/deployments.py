@@ -210,6 +210,10 @@ class Etcd(Deployment):
     title = "3 etcd members"
     product = "etcd"
 
+    def __init__(self, program: str = "etcd") -> None:
+        super().__init__()
+        self.program = program
+
     def start(self) -> None:
         self.pb = etcd_messages()
         ports = [free_port() for _ in range(3)]
@@ -219,7 +223,7 @@ class Etcd(Deployment):
         for i, (port, peer) in enumerate(zip(ports, peers)):
             url = f"http://127.0.0.1:{port}"
             member = subprocess.Popen(
-                ["etcd", "--name", f"m{i}", "--data-dir", self.directory / f"m{i}", "--initial-cluster", cluster,
+                [self.program, "--name", f"m{i}", "--data-dir", self.directory / f"m{i}", "--initial-cluster", cluster,
                  "--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
                 stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             self.members.append(self.enter_context(member))

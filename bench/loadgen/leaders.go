@@ -22,20 +22,33 @@ const rampUp = 5 * time.Second
 
 var leading, lost atomic.Int64
 
+// A candidate campaigns with one of the clients, on connections of its own.
+type candidate struct {
+	address, election string
+	elected           chan<- time.Time // nil outside a fleet
+}
+
+var clients = map[string]func(candidate, context.Context){
+	"library": candidate.withLibrary, "hold": candidate.withHold, "etcd": candidate.withEtcd,
+}
+
 // lead counts a leader until its lease ends.
-func lead(ended <-chan struct{}) {
+func (c candidate) lead(ended <-chan struct{}) {
+	select {
+	case c.elected <- time.Now():
+	default:
+	}
 	leading.Add(1)
 	<-ended
 	leading.Add(-1)
 	lost.Add(1)
 }
 
-// runLeaders runs two candidates in each election. Each has its own connections.
+// runLeaders runs two candidates in each election.
 func runLeaders() {
-	candidate := map[string]func(string){"library": withLibrary, "hold": withHold, "etcd": withEtcd}[*client]
 	go func() {
 		for i := range 2 * *elections {
-			go candidate(fmt.Sprint(*prefix, i%*elections))
+			go clients[*client](candidate{address: *address, election: fmt.Sprint(*prefix, i%*elections)}, context.Background())
 			time.Sleep(rampUp / time.Duration(2**elections))
 		}
 	}()
@@ -60,61 +73,69 @@ func tlsConfig() *tls.Config {
 	return config
 }
 
-func serverURL() string {
+func (c candidate) serverURL() string {
 	if *caFile != "" {
-		return "https://" + *address
+		return "https://" + c.address
 	}
-	return "http://" + *address
+	return "http://" + c.address
 }
 
-func withLibrary(name string) {
-	e, err := election.New(name, election.Options{
-		Endpoints: []string{serverURL()}, Term: term, TLSConfig: tlsConfig(), Logger: slog.New(slog.DiscardHandler),
+func (c candidate) withLibrary(ctx context.Context) {
+	e, err := election.New(c.election, election.Options{
+		Endpoints: []string{c.serverURL()}, Term: term, TLSConfig: tlsConfig(), Logger: slog.New(slog.DiscardHandler),
 	})
 	check(err)
-	check(e.Run(context.Background(), func(ctx context.Context, _ *election.Lease) error {
-		lead(ctx.Done())
+	err = e.Run(ctx, func(work context.Context, _ *election.Lease) error {
+		c.lead(work.Done())
 		return nil
-	}))
+	})
+	if ctx.Err() == nil {
+		check(err)
+	}
 }
 
-func withEtcd(name string) {
-	config := etcd.Config{Endpoints: []string{serverURL()}, Logger: zap.NewNop()}
+func (c candidate) withEtcd(ctx context.Context) {
+	config := etcd.Config{Endpoints: []string{c.serverURL()}, Logger: zap.NewNop()}
 	if *caFile != "" {
 		config.TLS = tlsConfig()
 	}
-	c, err := etcd.New(config)
+	conn, err := etcd.New(config)
 	check(err)
-	for ; ; time.Sleep(time.Second) {
-		session, err := concurrency.NewSession(c, concurrency.WithTTL(int(term.Seconds())))
+	for ; ctx.Err() == nil; time.Sleep(time.Second) {
+		session, err := concurrency.NewSession(conn, concurrency.WithTTL(int(term.Seconds())))
 		if err != nil {
 			continue
 		}
-		ctx, cancel := context.WithCancel(context.Background())
+		work, cancel := context.WithCancel(ctx)
 		go func() {
 			<-session.Done()
 			cancel()
 		}()
-		if concurrency.NewElection(session, name).Campaign(ctx, "a") == nil {
-			// The flood loses its transactions on this key.
-			_, _ = c.Put(ctx, name+"-lock", "a", etcd.WithLease(session.Lease()))
-			lead(session.Done())
+		e := concurrency.NewElection(session, c.election)
+		if e.Campaign(work, "a") == nil {
+			if c.elected == nil { // the flood loses its transactions on this key
+				_, _ = conn.Put(work, c.election+"-lock", "a", etcd.WithLease(session.Lease()))
+			}
+			c.lead(work.Done())
+		}
+		if ctx.Err() != nil {
+			_ = e.Resign(context.WithoutCancel(ctx))
 		}
 		_ = session.Close()
 	}
 }
 
-func withHold(name string) {
-	conn, err := grpc.Dial(*address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+func (c candidate) withHold(ctx context.Context) {
+	conn, err := grpc.Dial(c.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	check(err)
-	for ; ; time.Sleep(time.Second) {
-		hold(conn, name)
+	for ; ctx.Err() == nil; time.Sleep(time.Second) {
+		c.hold(ctx, conn)
 	}
 }
 
 // hold follows "Hold over gRPC" in docs/clients/protocol.md, until the stream or the lease ends.
-func hold(conn *grpc.ClientConn, name string) {
-	ctx, cancel := context.WithCancel(context.Background())
+func (c candidate) hold(ctx context.Context, conn *grpc.ClientConn) {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true},
 		service+"Hold", grpc.ForceCodec(rawCodec{}))
@@ -124,7 +145,7 @@ func hold(conn *grpc.ClientConn, name string) {
 	// The number of a heartbeat is the time at which it was sent.
 	began := time.Now()
 	go func() {
-		next := message{}.text(2, name).text(3, "a").number(4, term.Milliseconds())
+		next := message{}.text(2, c.election).text(3, "a").number(4, term.Milliseconds())
 		for stream.SendMsg(next.number(9, int64(time.Since(began)))) == nil {
 			next = message{}
 			time.Sleep(term / 3)
@@ -137,7 +158,7 @@ func hold(conn *grpc.ClientConn, name string) {
 		_, sent := event.field(5)
 		switch action {
 		case "elected":
-			go lead(ctx.Done())
+			go c.lead(ctx.Done())
 			deadline = time.AfterFunc(term, cancel)
 		case "renewed":
 			deadline.Reset(time.Duration(sent) + time.Duration(expiresIn)*time.Millisecond - time.Since(began))
