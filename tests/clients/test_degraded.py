@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from harness.program import ROOT
+from harness.sdk import ROOT
 
 pytestmark = [pytest.mark.thorough, pytest.mark.serial]
 
