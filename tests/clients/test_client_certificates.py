@@ -1,10 +1,14 @@
 """The client certificate in ELECTION_TLS_CERT and ELECTION_TLS_KEY."""
+import json
 import shutil
+import subprocess
 import time
 
 import pytest
 
-from harness import sdk
+from harness import certificates, sdk
+from harness.program import Program
+from job_programs import HERE
 
 pytestmark = pytest.mark.thorough
 
@@ -59,6 +63,52 @@ def test_a_renewed_certificate_is_used_before_any_handshake_fails(rig, files, tm
         rig.renews(leader)
         rig.renews(leader)  # on a new connection
     assert "certificate" not in leader.output and "certificate" not in rig.servers[-1].output
+
+
+def renew_early(home, seconds):
+    """Replaces the worker's pair with one of the other CA, which becomes valid after `seconds`."""
+    certificates.sign(home, "stranger", "other-ca", seconds)
+    for suffix in ("crt", "key"):
+        shutil.copy(home / f"stranger.{suffix}", home / "next").rename(home / f"worker.{suffix}")
+
+
+@pytest.mark.timed
+def test_a_renewed_certificate_is_not_used_until_it_is_valid(rig, pki, tmp_path):
+    def reconnect():
+        time.sleep(1.2)  # as in the previous test
+        rig.renews(leader)
+        rig.renews(leader)
+
+    home = shutil.copytree(pki, tmp_path / "pki")
+    (home / "clients.crt").write_text((home / "ca.crt").read_text() + (home / "other-ca.crt").read_text())
+    url = rig.secure_agent(home, TLS_CLIENT_CA=home / "clients.crt", GRPC_MAX_CONNECTION_AGE="1s")
+    leader = rig.leader(url, ca_file=home / "ca.crt", env=variables(home, "worker.crt", "worker.key"))
+    renew_early(home, 80000)
+    reconnect()
+    renew_early(home, 3)
+    valid_at = time.time() + 3
+    reconnect()
+    leader.wait_for(lambda: time.time() > valid_at, "the certificate to become valid")
+    (home / "other-ca.crt").rename(home / "clients.crt")
+    reconnect()
+    assert not leader.all("canceled")
+
+
+@pytest.mark.timed
+def test_the_renewal_thread_of_node_ignores_a_certificate_that_is_not_yet_valid(bare_rig, pki, tmp_path):
+    def lease():
+        return json.loads(sdk.execute("curl", "-sS", "--cacert", "ca.crt", "--cert", "client.crt", "--key", "client.key",
+                                      f"{url}/election/report", cwd=home))
+
+    home = shutil.copytree(pki, tmp_path / "pki")
+    url = bare_rig.secure_agent(home, TLS_CLIENT_CA=home / "ca.crt")
+    env = sdk.environment(ELECTION_ENDPOINTS=url, ELECTION_TLS_CA=home / "ca.crt", **variables(home, "worker.crt", "worker.key"))
+    job = Program().run(*sdk.program("typescript", HERE / "blocking.mjs"), '{"termMs": 9000}', env=env, stdin=subprocess.PIPE, start_new_session=True)
+    bare_rig.programs.append(job)
+    job.wait_for(lambda: "blocked" in job.log, "the job to block", 60)
+    renew_early(home, 80000)
+    expires = lease()["expires_in"] / 1000 + time.monotonic()
+    job.wait_for(lambda: time.monotonic() + lease()["expires_in"] / 1000 > expires + 1 or time.sleep(0.3), "a renewal", 30)
 
 
 def test_unusable_files_are_reported_with_the_conversion(rig, files):

@@ -10,6 +10,20 @@ from harness.program import BUILD
 
 CACHE = BUILD / "test-certificates"
 REUSE_S = 3600  # short against their validity of two days
+DAY_S = 86400
+CA_CONFIG = """[ca]
+default_ca = test
+[test]
+database = {scratch}/index.txt
+new_certs_dir = {scratch}
+rand_serial = yes
+default_md = sha256
+policy = any
+[any]
+organizationName = optional
+commonName = supplied
+"""
+CA_EXTENSIONS = "subjectKeyIdentifier=hash\nauthorityKeyIdentifier=keyid:always\nbasicConstraints=critical,CA:true\nkeyUsage=critical,keyCertSign,cRLSign"
 
 
 def make(home, names):
@@ -30,6 +44,17 @@ def make(home, names):
     return pathlib.Path(home)
 
 
+def sign(home: pathlib.Path, name: str, ca: str, starts_in_s: int = -DAY_S) -> None:
+    """Writes NAME.crt from NAME.csr and NAME.ext. It is backdated by default, because the wall clock can be set back."""
+    start = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + starts_in_s))
+    issuer = "-selfsign" if name == ca else f"-cert {ca}.crt"
+    command = f"ca -batch -notext {issuer} -keyfile {ca}.key -in {name}.csr -extfile {name}.ext -startdate {start} -days 2 -out {name}.crt"
+    with tempfile.TemporaryDirectory() as scratch:
+        pathlib.Path(scratch, "index.txt").touch()
+        (config := pathlib.Path(scratch, "ca.cnf")).write_text(CA_CONFIG.format(scratch=scratch))
+        subprocess.run(["openssl", *command.split(), "-config", config], cwd=home, check=True, capture_output=True, timeout=120)
+
+
 def generate(home, names):
     """ca, server (for these names: "DNS:a,IP:..."), client (CN=client, O=testers), worker (a client of the names worker-1
     and spiffe://test/worker), other-ca, stranger (a client of other-ca): .crt and .key
@@ -44,12 +69,10 @@ def generate(home, names):
     def signed(name, ca, extension, key=None, group=""):
         openssl("req", "-new", *(("-key", key) if key else new_key(name)), "-subj", f"{group}/CN={name}", "-out", f"{name}.csr")
         (home / f"{name}.ext").write_text(extension + "\n")
-        openssl("x509", "-req", "-in", f"{name}.csr", "-CA", f"{ca}.crt", "-CAkey", f"{ca}.key", "-CAcreateserial", "-days", "2",
-                "-extfile", f"{name}.ext", "-out", f"{name}.crt")
+        sign(home, name, ca)
 
     for ca in ("ca", "other-ca"):
-        openssl("req", "-x509", *new_key(ca), "-days", "2", "-subj", f"/CN={ca}", "-addext", "keyUsage=critical,keyCertSign,cRLSign",
-                "-out", f"{ca}.crt")
+        signed(ca, ca, CA_EXTENSIONS)
     signed("server", "ca", f"subjectAltName={names}")
     signed("client", "ca", "extendedKeyUsage=clientAuth", group="/O=testers")
     signed("worker", "ca", "extendedKeyUsage=clientAuth\nsubjectAltName=DNS:worker-1,URI:spiffe://test/worker")

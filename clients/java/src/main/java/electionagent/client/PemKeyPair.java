@@ -13,7 +13,9 @@ import java.security.Signature;
 import java.security.cert.Certificate;
 import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
+import java.security.cert.X509Certificate;
 import java.security.spec.PKCS8EncodedKeySpec;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Base64;
@@ -32,7 +34,8 @@ final class PemKeyPair {
 
   private PemKeyPair() {}
 
-  static KeyManager[] parse(String certText, String keyText)
+  /** Rejects a renewal that is not yet valid, so that the previous pair stays in use. */
+  static KeyManager[] parse(String certText, String keyText, boolean isRenewal)
       throws GeneralSecurityException, IOException {
     var chain = new ArrayList<Certificate>();
     for (var block = CERTIFICATE.matcher(certText); block.find(); ) {
@@ -42,7 +45,11 @@ final class PemKeyPair {
     if (chain.isEmpty()) {
       throw new CertificateException("no PEM certificate");
     }
-    PublicKey publicKey = chain.get(0).getPublicKey();
+    var leaf = (X509Certificate) chain.get(0);
+    if (isRenewal && leaf.getNotBefore().toInstant().isAfter(Instant.now())) {
+      throw new CertificateException("the certificate is not yet valid");
+    }
+    PublicKey publicKey = leaf.getPublicKey();
     PrivateKey key = parseKey(keyText, publicKey);
     if (!matches(key, publicKey)) {
       throw new KeyException("the key does not match the certificate");

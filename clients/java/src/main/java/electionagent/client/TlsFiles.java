@@ -106,7 +106,7 @@ final class TlsFiles {
     try {
       String text = certFile == null ? null : Config.readText(certFile);
       if (text != null && !text.equals(certText)) {
-        keyManagers = PemKeyPair.parse(text, Config.readText(keyFile));
+        keyManagers = PemKeyPair.parse(text, Config.readText(keyFile), certText != null);
         certText = text;
       }
     } catch (IOException | GeneralSecurityException | IllegalArgumentException e) {
