@@ -1,7 +1,7 @@
 /*
  * Bounds the memory of requests that have not arrived completely. Timeouts alone cannot, because a client
  * needs no credentials and only a few bytes to start a request. A stream of gRPC messages counts until its
- * first message is complete.
+ * first message is complete. An HTTP/2 request counts again if it has to wait for a client that does not read.
  *
  * Each server owns one struct http_incomplete. Internal to http/; use only on the loop's thread.
  */

@@ -1,10 +1,11 @@
-"""The total bound on requests that stall before they are complete."""
+"""The total bound on requests that stall, and on streams that need no credentials."""
 import contextlib
 import json
 import pathlib
 import queue
 import re
 import socket
+import struct
 
 import grpc
 import pytest
@@ -15,6 +16,14 @@ from harness.program import BUILD
 
 TERM = 600000
 WARNING = "too many incomplete requests"
+WATCH = h2.request(b"/grpc.health.v1.Health/Watch", b"POST", h2.GRPC)
+ZERO_WINDOW = b"\0\4\0\0\0\0"
+
+
+def connect(stack: contextlib.ExitStack, port: int, settings: bytes = b"") -> h2.Connection:
+    connection = stack.enter_context(contextlib.closing(h2.Connection(port, settings, timeout=120)))
+    connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # unread responses delay a shutdown
+    return connection
 
 
 def peak_mib(agent):
@@ -25,18 +34,23 @@ def peak_mib(agent):
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("protocol", ["rest", "unary", pytest.param("hold", marks=pytest.mark.sanitized)])
+@pytest.mark.parametrize("protocol", ["rest", "unary", "reflection", *(pytest.param(name, marks=pytest.mark.sanitized) for name in ("hold", "unread"))])
 def test_leaders_outlast_100000_stalled_streams(agents, tmp_path, pb, protocol):
     callers = Callers(tmp_path / "tokens", team="candidate *")
     header = callers.header("team")
     agent = agents(AUTH_TOKENS_FILE=callers.path, THREADS=2).start()
     hold = f"/{pb.DESCRIPTOR.package}.Election/Hold".encode()
+    reflection = b"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"
+    authorized = [*h2.GRPC, (b"authorization", header["authorization"].encode())]
+    settings, flags = (ZERO_WINDOW, h2.END_STREAM) if protocol == "unread" else (b"", 0)
     head, body = {
+        "unread": (h2.request(b"/election/job"), b""),
+        "reflection": (h2.request(reflection, b"POST", authorized), b"\0\0\0\0\2\x3a\0" + b"\0\0\0\0\x09a"),
         "rest": (h2.request(b"/election/job", b"POST"), b'{"candidate":'),
         "unary": (h2.request(b"/grpc.health.v1.Health/Check", b"POST", h2.GRPC), b"\0\0\0\0\x09a"),
-        "hold": (h2.request(hold, b"POST", [*h2.GRPC, (b"authorization", header["authorization"].encode())]), b"\0\0\0\0\x09a"),
+        "hold": (h2.request(hold, b"POST", authorized), b"\0\0\0\0\x09a"),
     }[protocol]
-    frames = b"".join(h2.frame(h2.HEADERS, h2.END_HEADERS, i, head) + h2.frame(h2.DATA, 0, i, body) for i in range(1, 2000, 2))
+    frames = b"".join(h2.frame(h2.HEADERS, h2.END_HEADERS, i, head) + h2.frame(h2.DATA, flags, i, body) for i in range(1, 2000, 2))
     assert json.loads(agent.http("POST", "/election/job", {"candidate": "a", "term": TERM}, header)[2])["elected"]
     messages = queue.Queue()
     messages.put(pb.HoldRequest(election="held", candidate="a", term=TERM))
@@ -45,7 +59,7 @@ def test_leaders_outlast_100000_stalled_streams(agents, tmp_path, pb, protocol):
         stream = proto.load()[1].ElectionStub(channel).Hold(iter(messages.get, None), metadata=list(header.items()))
         next(stream)
         for _ in range(100):
-            connection = stack.enter_context(contextlib.closing(h2.Connection(agent.http_port, timeout=120)))
+            connection = connect(stack, agent.http_port, settings)
             assert connection.send(frames + h2.frame(h2.PING, 0, 0, bytes(8)))
             assert connection.until(lambda kind, *_: kind == h2.PING)
             assert agent.http("PATCH", "/election/job", {"leader": "a", "term": TERM}, header)[0] == 200
@@ -88,3 +102,43 @@ def test_one_connection_can_start_all_of_its_streams_at_once(agents):
             if count == 0:
                 break
     assert count == 0
+
+
+@pytest.mark.thorough
+def test_unread_requests_that_arrive_together_are_bounded(agents):
+    agent, head = agents(THREADS=2).start(), h2.request(b"/web/main.js")
+    frames = b"".join(h2.frame(h2.HEADERS, h2.END_HEADERS | h2.END_STREAM, i, head) for i in range(1, 2000, 2))
+    with contextlib.ExitStack() as stack:
+        connections = [connect(stack, agent.http_port, ZERO_WINDOW) for _ in range(100)]
+        assert all(connection.send(frames + h2.frame(h2.PING, 0, 0, bytes(8))) for connection in connections)
+        assert all(connection.until(lambda kind, *_: kind == h2.PING) for connection in connections)
+        assert peak_mib(agent) < 128
+
+
+def start_watches(connection: h2.Connection, count: int, message: bytes = b"") -> int:
+    """Returns how many have received a status."""
+    body, served = len(message).to_bytes(5, "big") + message, 0
+    assert connection.send(b"".join(h2.frame(h2.HEADERS, h2.END_HEADERS, i, WATCH) + h2.frame(h2.DATA, h2.END_STREAM, i, body)
+                                    for i in range(1, 2 * count, 2)))
+    for kind, flags, *_ in connection.frames():
+        served += kind == h2.DATA
+        count -= kind == h2.DATA or (kind == h2.HEADERS and bool(flags & h2.END_STREAM))
+        if count == 0:
+            return served
+    raise AssertionError("the connection was closed")
+
+
+@pytest.mark.thorough
+def test_health_watches_are_bounded_but_every_connection_gets_one(agents):
+    agent = agents(THREADS=2).start()
+    with contextlib.ExitStack() as stack:
+        def watch(count: int, message: bytes = b"") -> int:
+            return start_watches(connect(stack, agent.grpc_port), count, message)
+
+        served = [watch(1000) for _ in range(28)]
+        assert served[:25] == [1000] * 25 and served[26:] == [1, 1]
+        assert peak_mib(agent) < 128
+        agent.wait_for(lambda: "too many health watches" in agent.output, "the warning")
+        stack.close()
+        agent.wait_for(lambda: watch(1000) == 1000, "the closed watches to be released")
+        assert watch(1, b"\x0a\x80\x08" + b"a" * 1024) == 0

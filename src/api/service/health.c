@@ -6,6 +6,7 @@
 #include "api/codec/pb.h"
 #include "api/codec/protobuf.h"
 #include "api/service/handlers.h"
+#include "base/log.h"
 #include "base/mem.h"
 
 typedef Grpc__Health__V1__HealthCheckRequest check_request;
@@ -73,6 +74,13 @@ void health_check(struct api_call *call)
 
 /* --- Watch --- */
 
+/*
+ * A watch needs no credentials, and takes about 1.5 KiB plus its request. A proxy carries many on one
+ * connection. The first of each connection is exempt, so that one client cannot lock out the others.
+ */
+#define EXTRA_WATCHES_MAX       25000
+#define WATCH_REQUEST_BYTES_MAX 512
+
 /* A Watch stream. It lives in its exchange's arena. */
 struct health_watch {
     struct list worker_link;
@@ -81,7 +89,14 @@ struct health_watch {
     const struct health_service *service;
     enum serving last_sent;
     bool is_backlogged; /* The client is not reading, so updates wait for on_writable. */
+    bool is_extra;
 };
+
+static void watch_remove(struct health_watch *watch)
+{
+    list_remove(&watch->worker_link);
+    atomic_fetch_sub(&watch->worker->api->extra_watches, watch->is_extra);
+}
 
 static void watch_send(struct health_watch *watch, enum serving serving)
 {
@@ -110,7 +125,7 @@ static void watch_writable(struct grpc_call *grpc)
 static void watch_cancelled(struct grpc_call *grpc)
 {
     struct health_watch *watch = grpc->user;
-    list_remove(&watch->worker_link);
+    watch_remove(watch);
 }
 
 /* Ends a stream during a shutdown, so that its client moves to another agent. */
@@ -123,7 +138,7 @@ static void watch_drained(struct grpc_call *grpc)
 {
     struct health_watch *watch = grpc->user;
     watch_update(watch);
-    list_remove(&watch->worker_link);
+    watch_remove(watch);
     if (atomic_load(&watch->worker->api->draining)) {
         watch_finish(grpc);
     } else {
@@ -131,27 +146,63 @@ static void watch_drained(struct grpc_call *grpc)
     }
 }
 
+static void watch_reject(struct api *api, struct grpc_call *grpc)
+{
+    uint64_t suppressed = 0;
+    if (log_limit_allow(&api->watch_rejections, loop_now(grpc->ex->loop), &suppressed)) {
+        char peer[64];
+        size_t n = stream_peer(grpc->ex->stream, peer, sizeof peer);
+        log_warning("limits", "too many health watches; rejecting the excess",
+                    LOG_STR("client", str_from(peer, n)), LOG_UINT("suppressed", suppressed));
+    }
+    grpc_finish(grpc, GRPC_RESOURCE_EXHAUSTED, STR("too many health watches; use one per connection"));
+}
+
+/* Decodes into temporary memory, because the stream can last for a long time. */
+static enum err watch_decode(struct str message, const struct health_service **service, struct error *error)
+{
+    if (message.n > WATCH_REQUEST_BYTES_MAX) {
+        return error_set(error, EA_INVALID, "request: must be at most %d bytes, got %zu",
+                         WATCH_REQUEST_BYTES_MAX, message.n);
+    }
+    struct call_message memory;
+    ProtobufCMessage *request = NULL;
+    arena_init(&memory.arena, memory.block, sizeof memory.block);
+    enum err err = protobuf_unpack(HEALTH_PB(health_check_request), message, &memory.arena, &request, error);
+    if (err == EA_OK) {
+        *service = service_find(((check_request *)(void *)request)->service);
+    }
+    arena_fini(&memory.arena);
+    return err;
+}
+
 void health_watch(struct grpc_call *grpc, struct str message)
 {
     struct api_worker *worker = grpc->server_user;
+    struct http_caller *connection = grpc->ex->conn_caller;
     struct error error = ERROR_NONE;
-    ProtobufCMessage *request = NULL;
-    enum err err =
-        protobuf_unpack(HEALTH_PB(health_check_request), message, &grpc->ex->arena, &request, &error);
-    if (err != EA_OK) {
+    const struct health_service *service = NULL;
+    if (watch_decode(message, &service, &error) != EA_OK) {
         grpc_finish(grpc, GRPC_INVALID_ARGUMENT, str_of(error.text));
         return;
     }
-    struct health_watch *watch = arena_zalloc(&grpc->ex->arena, sizeof *watch);
-    watch->worker = worker;
-    watch->grpc = grpc;
-    watch->service = service_find(((check_request *)(void *)request)->service);
+    bool is_extra = connection != NULL && connection->has_watched;
+    if (is_extra && atomic_load(&worker->api->extra_watches) >= EXTRA_WATCHES_MAX) {
+        watch_reject(worker->api, grpc);
+        return;
+    }
+    struct health_watch *watch = arena_alloc(&grpc->ex->arena, sizeof *watch);
+    *watch = (struct health_watch){.worker = worker, .grpc = grpc, .service = service, .is_extra = is_extra};
     watch_send(watch, serving_now(watch->service, worker));
     if (atomic_load(&worker->api->draining)) {
         watch_finish(grpc);
         return;
     }
     list_insert(&worker->watches, &watch->worker_link);
+    atomic_fetch_add(&worker->api->extra_watches, watch->is_extra);
+    if (connection != NULL) {
+        connection->has_watched = true;
+    }
     grpc->user = watch;
     grpc->on_writable = watch_writable;
     grpc->on_drain = watch_drained;
@@ -166,7 +217,7 @@ void health_notify(struct api_worker *worker)
         at = at->next;
         watch_update(watch);
         if (draining) {
-            list_remove(&watch->worker_link);
+            watch_remove(watch);
             watch_finish(watch->grpc);
         }
     }

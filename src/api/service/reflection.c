@@ -211,6 +211,7 @@ static void on_client_end(struct grpc_call *grpc)
 void reflection_info(struct grpc_call *grpc, struct str message)
 {
     grpc->user = arena_zalloc(&grpc->ex->arena, sizeof(struct reflection));
+    grpc->is_expendable = true;
     grpc->on_message = on_message;
     grpc->on_writable = on_writable;
     grpc->on_client_end = on_client_end;

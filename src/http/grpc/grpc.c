@@ -355,7 +355,9 @@ static void deliver_message(struct grpc_state *state, struct str message, bool c
     if (!decompress(state, &message, compressed)) {
         return;
     }
-    http_incomplete_forget(call->ex);
+    if (!call->is_expendable) {
+        http_incomplete_forget(call->ex);
+    }
     adjust_flow_control(state, wire, message.n);
     begin_callback(state);
     if (call->on_message != NULL) {

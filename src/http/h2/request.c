@@ -12,6 +12,12 @@
 #include "net/tls/tls.h"
 
 #define BODY_BYTES_FIRST 1024
+/*
+ * How much of blocked responses counts as incomplete. This covers the pages that need no credentials, and
+ * leaves room for large listings on a slow network.
+ */
+#define BLOCKED_STREAM_BYTES ((size_t)8 * 1024)
+#define BLOCKED_CONN_BYTES   (H2_PENDING_BYTES_HIGH / 2)
 
 /* --- stream life cycle --- */
 
@@ -43,11 +49,33 @@ static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
     return stream;
 }
 
+static void track_stream(struct h2_stream *stream, size_t response_bytes)
+{
+    size_t body_bytes = stream->body_bytes > 0 ? BODY_BYTES_FIRST / 2 + stream->body_bytes : 0;
+    http_incomplete_track(&stream->conn->http, &stream->ex, stream->head_bytes + body_bytes + response_bytes);
+}
+
 void h2_stream_update_size(struct h2_stream *stream)
 {
     if (stream->ex.incomplete.conn != NULL) {
-        size_t body_bytes = stream->body_bytes > 0 ? BODY_BYTES_FIRST / 2 + stream->body_bytes : 0;
-        http_incomplete_track(&stream->conn->http, &stream->ex, stream->head_bytes + body_bytes);
+        track_stream(stream, 0);
+    }
+}
+
+void h2_conn_track_blocked(struct h2_conn *conn)
+{
+    bool has_many = conn->n_finishing > HTTP_INCOMPLETE_BULK; /* A few large downloads are normal. */
+    if (!has_many && !h2_conn_congested(conn)) {
+        return;
+    }
+    size_t response_bytes = 0;
+    for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
+        struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, conn_link);
+        if (stream->input == H2_IN_WAIT_END || (has_many && stream->finishing)) {
+            size_t bytes = stream->out_n < BLOCKED_STREAM_BYTES ? stream->out_n : BLOCKED_STREAM_BYTES;
+            response_bytes += bytes;
+            track_stream(stream, response_bytes <= BLOCKED_CONN_BYTES ? bytes : 0);
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -96,6 +97,44 @@ static void only_a_client_that_does_not_read_loses_its_connection(void **state)
     }
 }
 
+static void complete_requests_count_only_while_their_responses_are_blocked(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *path;
+        uint32_t window;
+        int32_t requests;
+        size_t capacity;
+        const char *reset; /* Code 7, REFUSED_STREAM, guarantees that the request was not executed. */
+    } rows[] = {
+        {"/bytes?1", 1, 200, 0, NULL},
+        {"/bytes?1", 0, HTTP_INCOMPLETE_BULK, 0, NULL},
+        {"/bytes?1", 0, HTTP_INCOMPLETE_BULK + 1, 0, "RST_STREAM 1 11\n"},
+        {"/bytes?1", 0, 200, 220, NULL},
+        {"/bytes?1", 0, 200, 10, "RST_STREAM 301 7\n"},
+        {"/bytes?8000", 0, 10, 20, "RST_STREAM 9 11\n"},
+        {"/bytes?100000", 0, 10, 70, NULL},
+        {"/bytes?8000", 0, 120, 500, NULL},
+        {"/bytes?2000000", 0, 1, 0, NULL},
+        {"/bytes?2000000", 0, 2, 0, "RST_STREAM 3 7\n"},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct peer peer;
+        start(&peer, rows[i].capacity);
+        peer_settings(&peer, NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, rows[i].window);
+        for (int32_t n = 0; n < rows[i].requests; n++) {
+            peer_get(&peer, 2 * n + 1, rows[i].path);
+        }
+        peer_run(&peer);
+        if (rows[i].reset != NULL) {
+            assert_non_null(strstr(peer_log(&peer), rows[i].reset));
+        } else {
+            assert_null(strstr(peer_log(&peer), "RST_STREAM"));
+        }
+        peer_fini(&peer);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -103,6 +142,7 @@ int main(void)
         cmocka_unit_test(the_body_counts_until_it_is_complete),
         cmocka_unit_test(a_request_can_be_refused_inside_its_headers),
         cmocka_unit_test(only_a_client_that_does_not_read_loses_its_connection),
+        cmocka_unit_test(complete_requests_count_only_while_their_responses_are_blocked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
