@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from harness import sdk
 from harness.agent import BUILD, wait_for
 from harness.electctl import Electctl
 from harness.postgres import PgBouncer, Postgres
@@ -76,6 +77,27 @@ def test_cancel_waits_for_a_function_that_ignores_it(bare_rig, start):
     assert pause.ended() == 0 and last_attempt(agent)[0] == "succeeded" and listed(agent)["report"]["state"] == "paused"
     assert command(bare_rig, "resume", "report").ended() == 0
     assert completions([runner, other]) == [slot.at] and starts([other]) == 0
+
+
+def test_the_manual_names_the_functions_that_ignore_a_cancellation():
+    """The previous test runs them."""
+    section = (sdk.ROOT / "docs/operations/jobs.md").read_text().split("## Stopping a run")[1].split("\n## ")[0]
+    assert all(name in section for name in ("cancelable=False", "addPlain", "AddFunc"))
+
+
+@thorough
+@every_language
+def test_a_canceled_run_that_has_used_its_lease_is_retried_after_the_pause(bare_rig, start):
+    slot = owed(bare_rig.agent)
+    runner = start("a", term=6000).add("report", slot.schedule, "deaf").supervise()
+    runner.expect("started")
+    pause = command(bare_rig, "pause", "report", "--for=1h", "--cancel")
+    runner.expect("canceled")
+    runner.send("open")
+    assert pause.ended(60) == 0 and last_attempt(bare_rig.agent)[0] == "aborted" and starts([runner]) == 1
+    assert command(bare_rig, "resume", "report").ended() == 0
+    has_result(bare_rig.agent, "succeeded")
+    assert runner.times("started") == [slot.at] * 2
 
 
 @thorough

@@ -6,7 +6,9 @@ prints "started", waits for its cancellation without checking the lease, prints 
 """
 import contextlib
 import os
+import socket
 import subprocess
+import threading
 import time
 
 import pytest
@@ -29,7 +31,7 @@ class Host(Program):
         self.hosts = rig.directory / "hosts"
         self.path = "/election/default/job" + (".0-of-1" if api == "shards" else "")
 
-    def start(self, url: str, term: int = SHORT_TERM, dns_cache_s: int = 0) -> "Host":
+    def start(self, url: str, term: int = SHORT_TERM, dns_cache_s: int = 0, **variables: str) -> "Host":
         program, *arguments = sdk.program(self.language, HERE / "surroundings" / SOURCES[self.language])
         flags = ["-Xmx16m", f"-Dsun.net.inetaddr.ttl={dns_cache_s}"] if self.language == "java" else []
         if flags:
@@ -37,7 +39,7 @@ class Host(Program):
             flags.append(f"-Djava.security.properties={security}")
         self.rig.programs.append(self)
         self.run(program, *flags, *arguments, self.api, str(term), self.hosts, stdin=subprocess.PIPE, start_new_session=True,
-                 env=sdk.environment(ELECTION_ENDPOINTS=url))
+                 env=sdk.environment(ELECTION_ENDPOINTS=url, **variables))
         return self
 
     def count(self, word: str) -> int:
@@ -186,6 +188,40 @@ def test_the_renewal_thread_of_node_uses_the_previous_addresses(bare_rig: Rig, o
 
 
 @thorough
+def test_the_renewal_thread_of_node_completes_a_request_to_a_removed_address(bare_rig: Rig) -> None:
+    """If lookups are slow and return rotating subsets, every request is in this situation."""
+    host, proxy, deliver = Host(bare_rig, "typescript", "jobs"), bare_rig.proxy, threading.Event()
+    new, url = bare_rig.relay(proxy.server_port, host="127.0.0.2", port=proxy.server_port), f"http://agents.test:{proxy.server_port}"
+    host.set_dns("127.0.0.1")
+    host.start(url, 15000, ELECTION_PRIVATE_ENDPOINT=url).works()
+    host.set_dns("hangs")
+    host.inject("block_loop")
+    proxy.faults["PATCH"] = [delay(deliver.wait)]
+    host.wait_for(lambda: not proxy.faults["PATCH"], "a renewal", 30)
+    host.set_dns("127.0.0.2")
+    time.sleep(1.5)  # a failed renewal would be repeated within 0.8 s
+    repeated = new.accepted
+    deliver.set()
+    assert not repeated
+
+
+@thorough
+def test_node_waits_one_second_for_each_address(bare_rig: Rig) -> None:
+    """Its default of 250 ms abandons a distant agent. A private agent gets no copies, which would reach the next address sooner."""
+    def longest_ms(thread: str) -> float:
+        return max((float(line.split()[-1]) for line in list(host.log) if line.startswith(f"{thread} thread connected")), default=0)
+
+    host, silent = Host(bare_rig, "typescript", "jobs"), ("127.0.0.2", bare_rig.proxy.server_port)
+    url = f"http://agents.test:{silent[1]}"
+    with socket.create_server(silent, backlog=0), socket.create_connection(silent):  # the backlog is now full
+        host.set_dns("127.0.0.2,127.0.0.1")
+        host.start(url, 12000, ELECTION_PRIVATE_ENDPOINT=url).works()
+        host.inject("block_loop")
+        assert longest_ms("main") > 900
+        assert host.wait_for(lambda: longest_ms("renewal"), "the renewal thread", 30) > 900
+
+
+@thorough
 def test_a_lookup_that_outlasts_its_request_serves_the_next(bare_rig: Rig, language: str) -> None:
     host = Host(bare_rig, language)
     host.set_dns("hangs")
@@ -233,3 +269,29 @@ def test_a_failed_request_keeps_no_variable_of_its_python_caller(bare_rig: Rig) 
         assert election.run(work)() is None
     """)
     assert program.ended(60) == 0, program.output
+
+
+@thorough
+def test_a_coroutine_that_checks_its_lease_stops_although_its_cancellation_is_discarded(bare_rig: Rig) -> None:
+    """Before Python 3.12, asyncio.wait_for discards a cancellation that coincides with a result."""
+    assert any("wait_for" in text and "is_valid" in text for text in (sdk.ROOT / "docs/clients/python.md").read_text().split("\n\n"))
+    program = python_program(bare_rig, f"""
+        async def consume(lease):
+            while lease.is_valid():
+                print("consuming", flush=True)
+                try:
+                    await asyncio.Event().wait()
+                except asyncio.CancelledError:
+                    pass
+            print("stopped", flush=True)
+        asyncio.run(AsyncElection("job", endpoints=["{bare_rig.proxy.url}"], term={SHORT_TERM / 1000}).run(consume))
+    """)
+
+    def is_working() -> bool:
+        return bool(program.log.count("consuming") > program.log.count("stopped"))
+
+    for _ in range(2):
+        bare_rig.proxy.default = forward
+        program.wait_for(is_working, "the work", 30)
+        bare_rig.proxy.default = disconnect
+        program.wait_for(lambda: not is_working(), "the work to stop", 30)

@@ -10,7 +10,10 @@ import (
 	"time"
 )
 
-const slowLookup = 250 * time.Millisecond
+const (
+	slowLookup = 250 * time.Millisecond
+	reuseTime  = 3 * time.Second // longer than a backoff
+)
 
 var errAddressRemoved = errors.New("the host name no longer has this address")
 
@@ -22,10 +25,11 @@ var hostNames sync.Map
 type hostName struct {
 	name string
 
-	mu        sync.Mutex
-	pending   chan struct{} // closed when the current lookup ends; nil without one
-	addresses []string      // from the last lookup that succeeded
-	err       error         // of the last lookup
+	mu         sync.Mutex
+	pending    chan struct{} // closed when the current lookup ends; nil without one
+	addresses  []string      // from the last lookup that succeeded
+	err        error         // of the last lookup
+	reuseUntil time.Time     // new connections need no lookup until then
 }
 
 func hostNamed(name string) *hostName {
@@ -38,7 +42,13 @@ func (h *hostName) resolve(ctx context.Context) (addresses []string, confirmed b
 	if net.ParseIP(h.name) != nil {
 		return []string{h.name}, true, nil
 	}
-	if addresses, _, _ = h.last(); addresses != nil {
+	h.mu.Lock()
+	addresses, confirmed = h.addresses, time.Now().Before(h.reuseUntil)
+	h.mu.Unlock()
+	if confirmed {
+		return addresses, true, nil
+	}
+	if addresses != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, slowLookup)
 		defer cancel()
@@ -60,6 +70,14 @@ func (h *hostName) last() (addresses []string, confirmed bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.addresses, h.pending == nil && h.err == nil, h.err
+}
+
+// reuse keeps the result that removed an address. If lookups are slow and return rotating subsets,
+// the next one would also end the next connection during its TLS handshake.
+func (h *hostName) reuse() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.reuseUntil = time.Now().Add(reuseTime)
 }
 
 func (h *hostName) lookUp() <-chan struct{} {
@@ -94,6 +112,7 @@ func (c *provisionalConn) Write(data []byte) (int, error) {
 	if !c.confirmed.Load() {
 		addresses, confirmed, _ := c.host.last()
 		if !slices.Contains(addresses, c.address) {
+			c.host.reuse()
 			return 0, errAddressRemoved
 		}
 		if c.confirmed.Store(confirmed); !confirmed {
