@@ -160,7 +160,7 @@ def shared_leaders(trial: Trial) -> Result:
     """Each election has a leader and a waiter. The dead leaders' successors start while the store is slow."""
     agents, count = trial.start_agents(), trial.row.count
     fleets = [trial.start_candidates(order, count, "live-") for order in (agents, agents[::-1])]
-    wait_for(lambda: len(lines_with("started live-", fleets)) >= count, "all leaders")
+    fleets[0].wait_for(lambda: len(lines_with("started live-", fleets)) >= count, f"all leaders ({trial.row.title})")
     time.sleep(1)
     elect(agents[0], "dead-", DEAD_LEADERS, TERM_S)
 
