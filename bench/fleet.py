@@ -58,6 +58,12 @@ class Fleet:
             raise SystemExit(f"loadgen exited with status {self.process.wait()}")
         return [float(field) for field in line.split()]
 
+    def count_leaders(self) -> float:
+        leading, lost = self.query("status")
+        if lost:
+            raise SystemExit(f"{lost:.0f} leases were lost; use an idle machine, or fewer --elections")
+        return leading
+
 
 def read_each(read: Callable[[int], float], pids: Iterable[int]) -> dict[int, float]:
     values = {}
@@ -103,11 +109,10 @@ def start(name: str, options: argparse.Namespace, stack: contextlib.ExitStack) -
 def measure(name: str, options: argparse.Namespace) -> Figures:
     with contextlib.ExitStack() as stack:
         deployment, fleet = start(name, options, stack)
-        wait_for(lambda: fleet.query("status")[0] == options.elections, "a leader in every election", 60)
+        wait_for(lambda: fleet.count_leaders() == options.elections, "a leader in every election", 10)
         time.sleep(SETTLE_S)
         figures = observe(deployment, fleet.process.pid, options.seconds)
-        if lost := fleet.query("status")[1]:
-            raise SystemExit(f"{name}: {lost:.0f} leases were lost")
+        fleet.count_leaders()
         figures["handover"] = fleet.query("handover")[0]
     print(name, json.dumps({key: round(value, 1) for key, value in figures.items()}), file=sys.stderr)
     return figures
@@ -117,7 +122,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", nargs="+", choices=TITLES, default=list(TITLES), help="measure only these deployments")
     parser.add_argument("--rounds", type=int, default=3, help="measurements of each deployment")
-    parser.add_argument("--seconds", type=int, default=10, help="duration of each measurement, which takes about 20 s more to prepare")
+    parser.add_argument("--seconds", type=int, default=10, help="duration of each measurement, which takes about 25 s more to prepare")
     parser.add_argument("--elections", type=int, default=1500, help="number of elections")
     parser.add_argument("--threads", type=int, default=1, help="worker threads of each agent")
     parser.add_argument("--build", type=pathlib.Path, default=BUILD, help="take the agent from this build directory")

@@ -12,7 +12,11 @@ import (
 	"time"
 )
 
-const handovers = 60
+const (
+	handovers = 60
+	// A multiple of the renewal interval spreads the renewals evenly. A faster start can saturate this process.
+	fleetRampUp = 2 * term / 3
+)
 
 // A pair is the leader and the waiter of one election.
 type pair struct {
@@ -44,7 +48,7 @@ func startPair(name string) pair {
 		time.Sleep(time.Duration(rand.Int63n(int64(within))))
 		clients[*client](candidate{servers[rand.Intn(len(servers))], name, elected}, ctx)
 	}
-	go run(ctx, rampUp)
+	go run(ctx, fleetRampUp)
 	go func() {
 		<-elected
 		run(context.Background(), time.Second)
