@@ -97,7 +97,7 @@ def test_a_canceled_run_that_has_used_its_lease_is_retried_after_the_pause(bare_
     assert pause.ended(60) == 0 and last_attempt(bare_rig.agent)[0] == "aborted" and starts([runner]) == 1
     assert command(bare_rig, "resume", "report").ended() == 0
     has_result(bare_rig.agent, "succeeded")
-    assert runner.times("started") == [slot.at] * 2
+    assert completions([runner]) == [slot.at] and starts([runner]) == 2
 
 
 @thorough

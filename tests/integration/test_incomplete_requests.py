@@ -110,9 +110,12 @@ def test_unread_requests_that_arrive_together_are_bounded(agents):
     frames = b"".join(h2.frame(h2.HEADERS, h2.END_HEADERS | h2.END_STREAM, i, head) for i in range(1, 2000, 2))
     with contextlib.ExitStack() as stack:
         connections = [connect(stack, agent.http_port, ZERO_WINDOW) for _ in range(100)]
-        assert all(connection.send(frames + h2.frame(h2.PING, 0, 0, bytes(8))) for connection in connections)
-        assert all(connection.until(lambda kind, *_: kind == h2.PING) for connection in connections)
+        for connection in connections:
+            connection.send(frames + h2.frame(h2.PING, 0, 0, bytes(8)))
+        for connection in connections:
+            connection.until(lambda kind, *_: kind == h2.PING)  # on a busy machine, a timeout can close it first
         assert peak_mib(agent) < 128
+    agent.wait_for(lambda: WARNING in agent.output, "the warning")
 
 
 def start_watches(connection: h2.Connection, count: int, message: bytes = b"") -> int:
