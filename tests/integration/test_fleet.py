@@ -69,6 +69,7 @@ def test_routine_renewals_share_batches_and_never_revive_a_lease(fleet: Fleet) -
     def overtake(i: int) -> None:
         assert resign(fleet.agent, f"e{i}", "a", token=fleet.tokens[i])[0] == 200
 
+    fleet.renew(lambda _: None)
     assert 404 in fleet.renew(overtake)
     assert not any(leader_of(fleet.agent, f"e{i}") for i in range(LEADERS))
 
