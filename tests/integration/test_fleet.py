@@ -13,9 +13,9 @@ from harness.agent import Agent
 from harness.clock import Clock
 from harness.postgres import Postgres
 from harness.redis import Server
-from harness.redis_setup import PATIENT, make_cluster, managed, on, servers  # noqa: F401
+from harness.redis_setup import PATIENT, all_count, make_cluster, managed, on, ready_at_last, servers  # noqa: F401
 from harness.replicated import Sentinel, sentinel_url
-from harness.rest_calls import campaign, leader_of, resign
+from harness.rest_calls import campaign, leader_of, resign, says
 
 TERM = 60000
 LEADERS = 240
@@ -94,6 +94,20 @@ def test_an_idle_agent_sends_little_to_redis(clock: Clock, agents: Any, servers:
     clock.advance(20)
     rates = [(info(node, "total_net_input_bytes:") - start) / (clock.monotonic() - began) for node, start in zip(nodes, before)]
     assert max(rates) < 3000 and leader_of(agent, "job") == "a"
+
+
+def test_a_server_that_denies_eval_does_not_rejoin_the_quorum(clock: Clock, agents: Any, servers: Any) -> None:  # noqa: F811
+    """Polls use EVALSHA, but rollbacks need EVAL."""
+    nodes = servers(3)
+    agent = agents(**on(nodes, **PATIENT)).start(clock=clock)
+    all_count(agent, nodes)
+    nodes[0].call("ACL", "SETUSER", "default", "-eval")
+    nodes[0].call("CLIENT", "KILL", "TYPE", "normal")
+    clock.wait_for(lambda: says(agent, "node rejects commands", "NOPERM"), "the warning")
+    clock.advance(3)
+    assert not ready_at_last(agent, nodes[0])
+    nodes[0].call("ACL", "SETUSER", "default", "+eval")
+    clock.wait_for(lambda: ready_at_last(agent, nodes[0]), "the node to rejoin")
 
 
 def test_redis_records_a_waiting_candidate_once_in_ten_seconds(clock: Clock, agents: Any, servers: Any) -> None:  # noqa: F811

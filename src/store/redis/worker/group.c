@@ -62,6 +62,7 @@ static void node(void *arg, unsigned index, enum quorum_node_state state, const 
 {
     struct redis_group *group = arg;
     group->members[index].state = state;
+    group->members[index].wire.is_checked = state == QUORUM_NODE_READY || state == QUORUM_NODE_RECOVERING;
     health_report_member(group, index, state, reason);
 }
 
