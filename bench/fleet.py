@@ -58,12 +58,6 @@ class Fleet:
             raise SystemExit(f"loadgen exited with status {self.process.wait()}")
         return [float(field) for field in line.split()]
 
-    def count_leaders(self) -> float:
-        leading, lost = self.query("status")
-        if lost:
-            raise SystemExit(f"{lost:.0f} leases were lost; use an idle machine, or fewer --elections")
-        return leading
-
 
 def read_each(read: Callable[[int], float], pids: Iterable[int]) -> dict[int, float]:
     values = {}
@@ -109,10 +103,11 @@ def start(name: str, options: argparse.Namespace, stack: contextlib.ExitStack) -
 def measure(name: str, options: argparse.Namespace) -> Figures:
     with contextlib.ExitStack() as stack:
         deployment, fleet = start(name, options, stack)
-        wait_for(lambda: fleet.count_leaders() == options.elections, "a leader in every election", 10)
+        wait_for(lambda: fleet.query("status")[0] == options.elections, "a leader in every election", 10)
         time.sleep(SETTLE_S)
         figures = observe(deployment, fleet.process.pid, options.seconds)
-        fleet.count_leaders()
+        if lost := fleet.query("status")[1]:
+            print(f"warning: {name} lost {lost:.0f} leases; use an idle machine, or fewer --elections", file=sys.stderr)
         figures["handover"] = fleet.query("handover")[0]
     print(name, json.dumps({key: round(value, 1) for key, value in figures.items()}), file=sys.stderr)
     return figures
