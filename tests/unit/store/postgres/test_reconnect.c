@@ -99,6 +99,37 @@ static void an_abandoned_login_counts_as_rejected_only_after_a_rejection(void **
     assert_false(pauses_after(PG_LOGIN_ABANDONED, 10));
 }
 
+static void retry_once(struct postgres *pg, struct pg_op *op)
+{
+    (void)pg_op_queue(pg, PG_NO_WRITE, false);
+}
+
+static void ignore_timer(struct loop *loop, struct loop_timer *timer) {}
+
+/* Closing the store waits until no work is in progress. */
+static void a_retry_that_waits_for_due_timers_leaves_no_work_in_progress(void **state)
+{
+    static struct loop_timer timers[10000];
+    struct postgres *pg = new_store(1);
+    struct loop *loop = pg->cas.loop;
+    pg_session_open(pg);
+    loop_timer_stop(loop, &pg->timer);
+    pg_failure_set(&pg->failure, PG_NO_SLOT, "no slot");
+    for (size_t i = 0; i < ARRAY_LENGTH(timers); i++) {
+        timers[i].fire = ignore_timer;
+        loop_timer_start(loop, &timers[i], loop_now(loop));
+    }
+    clock_fake_advance_us(&fake_clock, 1000);
+    while (!loop_has_due_timers(loop) && loop_step(loop)) {
+    }
+    pg_op_queue(pg, PG_NO_WRITE, false)->done = retry_once;
+    while (loop_step(loop)) {
+    }
+    assert_int_equal(pg->n_queued, 0);
+    assert_int_equal(pg->cas.n_in_progress, 0);
+    free_store(pg);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -106,6 +137,7 @@ int main(void)
         cmocka_unit_test(an_idle_primary_is_in_use_until_its_connection_closes),
         cmocka_unit_test(a_single_host_is_searched_only_if_its_address_can_change),
         cmocka_unit_test(an_abandoned_login_counts_as_rejected_only_after_a_rejection),
+        cmocka_unit_test(a_retry_that_waits_for_due_timers_leaves_no_work_in_progress),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
