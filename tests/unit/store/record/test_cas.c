@@ -230,12 +230,14 @@ static void a_call_to_a_slow_back_end_can_outlast_its_request(void **state)
     static const struct {
         char request;
         bool enforces_deadlines;
-        int64_t response_ms;
+        int64_t response_ms[2];
         int64_t limit_ms;
         const char *history; /* At the request's deadline. */
     } rows[] = {
-        {'R', true, 150, 500, "r0w"},   {'R', true, 250, 1000, "r0w1"}, {'R', true, 1000, 3000, "r0w1"},
-        {'G', true, 250, 1000, "r0r1"}, {'K', true, 250, 500, "r0w"},   {'R', false, 250, 500, "r0wx1r"},
+        {'R', true, {150, 150}, 500, "w"},     {'R', true, {250, 250}, 1000, "w2"},
+        {'R', true, {1000, 1000}, 3000, "w2"}, {'R', true, {0, 1000}, 500, "w"},
+        {'R', true, {1000, 0}, 500, "w"},      {'G', true, {250, 250}, 1000, "r2"},
+        {'K', true, {250, 250}, 500, "w"},     {'R', false, {250, 250}, 500, "wx2r"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         open_store();
@@ -243,13 +245,16 @@ static void a_call_to_a_slow_back_end_can_outlast_its_request(void **state)
         backend.enforces_deadlines = rows[i].enforces_deadlines;
         backend.timeout_text = "timeout";
         fx.store.backend = &backend;
-        submit_letter('G');
-        advance_ms(rows[i].response_ms);
-        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_DONE, .record = &lease});
+        for (size_t j = 0; j < 2; j++) {
+            submit_letter('G');
+            advance_ms(rows[i].response_ms[j]);
+            cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_DONE, .record = &lease});
+        }
+        memset(fx.history, 0, sizeof fx.history);
         fx.timeout_ms = 500;
         submit_letter(rows[i].request);
         /* submit() advances the clock by a few milliseconds. */
-        assert_int_equal(mono_sub(fx.call->deadline, fx.requests[1].start) / 10000, rows[i].limit_ms / 10);
+        assert_int_equal(mono_sub(fx.call->deadline, fx.requests[2].start) / 10000, rows[i].limit_ms / 10);
         advance_ms(fx.timeout_ms);
         assert_string_equal(fx.history, rows[i].history);
         close_store();
