@@ -2,7 +2,7 @@
 """Slows down a store, or saturates an agent, and counts the leases, calls and job runs that this costs.
 
 Terms are 15 s. The agent comes from --build and the libraries from its checkout, so any release can be the control. Rows that are
-nearly idle run side by side. A run takes about 7 minutes.
+nearly idle run side by side. A run takes about 5 minutes.
 """
 import argparse
 import concurrent.futures
