@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # build.sh DIRECTORY [meson options]: configures the directory if needed, and builds everything or only $BUILD_TARGETS.
-# Changed options recreate the directory, except for -Dwerror=true. Changing that option recompiles everything, so it is on from the
-# start, and stays on until a build that did not request it fails.
+# Changed options recreate the directory. Warnings are errors only if $BUILD_WERROR is set, as it is in this project's CI.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 dir=$1
@@ -13,28 +12,15 @@ flock 9
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 
-werror=false
-others=()
-for option in "$@"; do
-    if [ "$option" = -Dwerror=true ]; then werror=true; else others+=("$option"); fi
-done
-
-set_werror() {
-    meson configure "$dir" "-Dwerror=$1" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
-    echo "$1" >"$dir/.werror"
-}
-
-options="CC=${CC:-cc} ${others[*]} in $PWD" # a checkout that was moved or copied is configured anew
+[ -z "${BUILD_WERROR:-}" ] || set -- "$@" -Dwerror=true
+options="CC=${CC:-cc} $* in $PWD" # a checkout that was moved or copied is configured anew
 if [ "$(cat "$dir/.options" 2>/dev/null)" != "$options" ]; then
     find "$dir/" -mindepth 1 -maxdepth 1 ! -name release -exec rm -rf {} + # `make release` puts its files there
     echo "Configuring $dir"
     # Where Debian's linker, loader and pkg-config look for libraries. Meson knows it only where dpkg-dev is installed.
     multiarch=$(${CC:-cc} -print-multiarch 2>/dev/null || true)
-    meson setup "$dir" ${multiarch:+"-Dlibdir=lib/$multiarch"} -Dwerror=true "${others[@]}" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
+    meson setup "$dir" ${multiarch:+"-Dlibdir=lib/$multiarch"} "$@" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
     printf '%s' "$options" >"$dir/.options"
-    echo true >"$dir/.werror"
-elif [ ! -e "$dir/.werror" ] || { $werror && ! grep -q true "$dir/.werror"; }; then
-    set_werror $werror
 fi
 # Meson does not notice when a missing optional library has been installed.
 optional=$(pkg-config --modversion cmocka 2>/dev/null; for name in uv uv_a jansson; do ${CC:-cc} -print-file-name=lib$name.a; done)
@@ -48,18 +34,8 @@ steps=$(ninja -C "$dir" -n ${BUILD_TARGETS:-} 2>/dev/null | tail -1 | sed -n 's/
 [ "${steps:-0}" -lt 10 ] || echo "Building ${BUILD_TARGETS:-all programs} ($steps steps)"
 
 # shellcheck disable=SC2086 # a list
-build() {
-    if [ -t 1 ]; then
-        NINJA_STATUS='[%f/%t] ' ninja -C "$dir" ${BUILD_TARGETS:-}
-    else
-        ninja -C "$dir" ${BUILD_TARGETS:-} >"$log" 2>&1 || { grep -v '^\[' "$log" >&2; return 1; }
-    fi
-}
-
-build && exit 0
-if $werror || ! grep -q true "$dir/.werror"; then
-    exit 1
+if [ -t 1 ]; then
+    NINJA_STATUS='[%f/%t] ' ninja -C "$dir" ${BUILD_TARGETS:-}
+else
+    ninja -C "$dir" ${BUILD_TARGETS:-} >"$log" 2>&1 || { grep -v '^\[' "$log" >&2; exit 1; }
 fi
-echo "Building again without -Werror"
-set_werror false
-build || exit 1

@@ -69,7 +69,7 @@ BUILDS: dict[str, dict[str, Any]] = {
     "coverage": {
         "dir": "build-coverage",
         "cc": "gcc",
-        "options": ["-Doptimization=0", "-Ddebug=false", "-Db_coverage=true", f"-Dc_args=-D_GNU_SOURCE -include {ROOT}/tools/coverage.h"],
+        "options": ["-Doptimization=0", "-Ddebug=false", "-Db_coverage=true", f"-Dc_args=-D_GNU_SOURCE -include '{ROOT}/tools/coverage.h'"],
     },
 }
 
@@ -112,7 +112,7 @@ def c_tests(name: str, suites: set[str], pattern: str | None = None) -> dict[str
 
 def build(name: str, priority: Sequence[str]) -> bool:
     spec = BUILDS[name]
-    command, env = [*priority, "tools/build.sh", spec["dir"], "-Dwerror=true", *spec["options"]], {**os.environ, "CC": spec["cc"]}
+    command, env = [*priority, "tools/build.sh", spec["dir"], *spec["options"]], {**os.environ, "CC": spec["cc"]}
     result = None
     if "programs" in spec:
         result = run(command, {**env, "BUILD_TARGETS": "build.ninja"}, IDLE_SILENCE_S)

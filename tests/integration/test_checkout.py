@@ -33,23 +33,14 @@ def test_a_checkout_that_was_moved_or_copied_builds_again(tmp_path):
 
 
 @pytest.mark.thorough
-def test_warnings_fail_only_the_test_build_and_alternating_builds_keep_their_objects(tmp_path):
+def test_a_warning_fails_only_the_ci_of_this_project(tmp_path):
     (tmp_path / "tools").mkdir()
     script = shutil.copy(ROOT / "tools/build.sh", tmp_path / "tools")
     (tmp_path / "meson.build").write_text("project('p', 'c')\nexecutable('p', 'p.c')\n")
-    (tmp_path / "p.c").write_text("int main(void) { return 0; }\n")
-
-    def build(*options):
-        return run(script, "build", *options).returncode
-
-    assert build() == 0
-    (tmp_path / "build/marker").touch()
-    assert build("-Dwerror=true") == 0
-    linked = (tmp_path / "build/p").stat().st_mtime_ns
-    assert [build(), build("-Dwerror=true")] == [0, 0] and (tmp_path / "build/p").stat().st_mtime_ns == linked
     (tmp_path / "p.c").write_text("int main(void) { int unused; return 0; }\n")
-    assert [build("-Dwerror=true"), build(), build("-Dwerror=true")] == [1, 0, 1]
-    assert (tmp_path / "build/marker").exists()
+    for werror, status in ("", 0), ("true", 1), ("", 0):
+        result = run(script, "build", env={**os.environ, "CI": "true", "BUILD_WERROR": werror})
+        assert (result.returncode, "unused" in result.stderr) == (status, bool(status)), result.stderr
 
 
 @pytest.mark.thorough
