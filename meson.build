@@ -260,10 +260,15 @@ foreach example : election_dep.found() ? ['either', 'minimal', 'priority', 'fenc
   examples += executable('example-' + example, 'examples' / 'c' / example + '.c', dependencies: [election_dep, threads_dep])
 endforeach
 
+# cmocka 2 deprecates assert_in_range, but 1.1 lacks its replacement. Version 2.0.1 misspells the macro.
+cmocka_args = []
+if cmocka.found() and cmocka.version().version_compare('>=2')
+  cmocka_args = ['-DCMOCKA_DISABLE_DEPRECATION_WARNINGS', '-DCMOCKA_DISABLE_DEPRECTATION_WARNINGS']
+endif
 # Test code is not optimized, and its 250 programs are linked with gold where it exists. That halves the time to build the tests.
 cmocka_dep = declare_dependency(
   dependencies: cmocka,
-  compile_args: '-O0',
+  compile_args: ['-O0'] + cmocka_args,
   link_args: cc.get_supported_link_arguments('-fuse-ld=gold'),
 )
 subdir('tests')

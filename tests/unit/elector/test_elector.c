@@ -260,7 +260,7 @@ void health_close(struct health_monitor *health)
 
 /* --- running it --- */
 
-static void stop(void)
+static void stop_elector(void)
 {
     (void)raise(SIGTERM);
 }
@@ -298,7 +298,7 @@ static void an_owner_creates_the_lease_in_the_name_of_its_pod_and_leaves_it_ther
         {"GET " LEASES "/e", NULL, 404, "leases \"e\" not found", NULL},
         {"GET " POD, NULL, 200, LIVING_POD, NULL},
         {"POST " LEASES, "'ownerReferences':[{'apiVersion':'v1','kind':'Pod','name':'me','uid':'pod-1'", 201,
-         WRITTEN, stop},
+         WRITTEN, stop_elector},
     };
     struct http_api_view view =
         run(LEASE_ELECTION_OWNER, "", steps, "me* - "); /* it says no more of itself */
@@ -312,7 +312,7 @@ static void a_renewer_creates_the_lease_and_releases_it_at_its_end(void **state)
     static const struct step steps[STEPS + 1] = {
         {"GET " LEASES "/e", NULL, 404, "leases \"e\" not found", NULL},
         {"GET " POD, NULL, 403, "forbidden", NULL}, /* renew needs no permission on pods */
-        {"POST " LEASES, "'holderIdentity':'me','leaseDurationSeconds':16,", 201, WRITTEN, stop},
+        {"POST " LEASES, "'holderIdentity':'me','leaseDurationSeconds':16,", 201, WRITTEN, stop_elector},
         {"PUT " LEASES "/e", "'spec':{'holderIdentity':'','leaseDurationSeconds':15,", 200, WRITTEN,
          NULL}, /* without a holder */
     };
@@ -326,11 +326,11 @@ static void a_pod_that_is_being_deleted_does_not_stand(void **state)
 {
     static const struct step dying[STEPS + 1] = {
         {"GET " LEASES "/e", NULL, 404, "not found", NULL},
-        {"GET " POD, NULL, 200, DYING_POD, stop},
+        {"GET " POD, NULL, 200, DYING_POD, stop_elector},
     };
     static const struct step gone[STEPS + 1] = {
         {"GET " LEASES "/e", NULL, 404, "not found", NULL},
-        {"GET " POD, NULL, 404, "pods \"me\" not found", stop},
+        {"GET " POD, NULL, 404, "pods \"me\" not found", stop_elector},
     };
     assert_int_equal(run(LEASE_ELECTION_OWNER, "", dying, "").written, 0);
     assert_int_equal(run(LEASE_ELECTION_OWNER, "", gone, "").written, 0);
@@ -346,7 +346,7 @@ static void news_of_the_watch(void)
     tell(KUBE_MODIFIED,
          LEASE("6", "'holderIdentity':'third','leaseDurationSeconds':60,'leaseTransitions':4"));
     tell(KUBE_MODIFIED, LEASE("5", "'holderIdentity':'late','leaseDurationSeconds':60")); /* old news */
-    stop();
+    stop_elector();
 }
 
 static void a_follower_shows_whom_the_watch_names_and_writes_nothing(void **state)
@@ -367,7 +367,7 @@ static void a_lease_that_a_list_does_not_name_is_read(void **state)
 {
     static const struct step steps[STEPS + 1] = {
         {"GET " LEASES "/e", NULL, 200, OTHERS("5"), a_list_that_does_not_name_it},
-        {"GET " LEASES "/e", NULL, 200, OTHERS("5"), stop}, /* the list was older */
+        {"GET " LEASES "/e", NULL, 200, OTHERS("5"), stop_elector}, /* the list was older */
     };
     (void)run(LEASE_ELECTION_RENEW, "", steps, "other ");
 }
@@ -389,7 +389,7 @@ static void an_owner_campaigns_when_the_watch_says_that_the_lease_is_gone(void *
          "{'metadata':{'name':'e','namespace':'ns','uid':'m','resourceVersion':'9'},'spec':{'holderIdentity':"
          "'quick'}}",
          NULL},
-        {"GET " PODS "/quick", NULL, 200, LIVING_POD, stop},
+        {"GET " PODS "/quick", NULL, 200, LIVING_POD, stop_elector},
     };
     assert_int_equal(run(LEASE_ELECTION_OWNER, "", steps, "other quick ").won, 0);
 }
@@ -401,7 +401,7 @@ static void a_namespace_that_is_not_there_is_no_lost_election(void **state)
         {"GET " POD, NULL, 404, "not found", NULL},
         {"POST " LEASES, NULL, 404, "namespaces \"ns\" not found", NULL},
         {"GET " POD, NULL, 404, "not found", NULL},
-        {"POST " LEASES, NULL, 201, WRITTEN, stop}, /* after a pause, it was made */
+        {"POST " LEASES, NULL, 201, WRITTEN, stop_elector}, /* after a pause, it was made */
         {"PUT " LEASES "/e", NULL, 200, WRITTEN, NULL},
     };
     assert_int_equal(run(LEASE_ELECTION_RENEW, "", steps, "me* - ").won, 1);
@@ -423,7 +423,8 @@ static void a_sick_application_does_not_lead(void **state)
         {"GET " LEASES "/e", NULL, 404, "not found", be_well}, /* sick until then: it did not stand */
         {"GET " POD, NULL, 200, LIVING_POD, NULL},
         {"POST " LEASES, "'holderIdentity':'me'", 201, WRITTEN, fall_sick},
-        {"PUT " LEASES "/e", "'spec':{'holderIdentity':'','leaseDurationSeconds':15,", 200, WRITTEN, stop},
+        {"PUT " LEASES "/e", "'spec':{'holderIdentity':'','leaseDurationSeconds':15,", 200, WRITTEN,
+         stop_elector},
     };
     assert_int_equal(run(LEASE_ELECTION_RENEW, "a file", steps, "me* - ").lost, 1);
 }

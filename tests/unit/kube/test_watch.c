@@ -94,7 +94,7 @@ static void start(struct scene *s)
     turn();
 }
 
-static void stop(struct scene *s)
+static void stop_watch(struct scene *s)
 {
     kube_watch_stop(s->watch);
     assert_null(fake.request);
@@ -184,7 +184,7 @@ static void a_watch_tells_what_is_there_and_what_changes(void **state)
     finish(EA_OK, 200);                /* the server ends it after a while */
     expect_path("resourceVersion=23"); /* and it goes on where it ended, at once */
     expect(&s, told_in_all, 0);
-    stop(&s);
+    stop_watch(&s);
 }
 
 static void a_stream_that_breaks_at_any_byte_tells_everything_once(void **state)
@@ -206,7 +206,7 @@ static void a_stream_that_breaks_at_any_byte_tells_everything_once(void **state)
         drop_trouble(s.told);
         expect(&s, told_in_all, cut);
         assert_int_equal(fake.sent, 3); /* one list, two streams */
-        stop(&s);
+        stop_watch(&s);
     }
 }
 
@@ -221,7 +221,7 @@ static void a_stream_may_arrive_in_any_two_pieces(void **state)
         assert_true(give(stream + cut, strlen(stream) - cut));
         turn();
         expect(&s, told_in_all, cut);
-        stop(&s);
+        stop_watch(&s);
     }
 }
 
@@ -235,7 +235,7 @@ static void a_stream_may_arrive_byte_by_byte(void **state)
         turn();
     }
     expect(&s, told_in_all, 0);
-    stop(&s);
+    stop_watch(&s);
 }
 
 static void a_list_that_breaks_at_any_byte_is_begun_anew(void **state)
@@ -253,7 +253,7 @@ static void a_list_that_breaks_at_any_byte_is_begun_anew(void **state)
         char *last = strrchr(s.told, 'L');
         assert_string_equal(last, "L +a +b S ");
         assert_int_equal(kube_watch_error(s.watch)->text[0], '\0');
-        stop(&s);
+        stop_watch(&s);
     }
 }
 
@@ -275,7 +275,7 @@ static void a_version_that_is_gone_lists_again(void **state)
         answer(LIST("30", OBJECT("c", "11")));
         expect(&s, how == 0 ? "L +a +b S +c L +c S " : "L +a +b S L +c S ", how);
         expect_path("resourceVersion=30");
-        stop(&s);
+        stop_watch(&s);
     }
 }
 
@@ -297,7 +297,7 @@ static void who_is_gone_again_and_again_is_asked_more_slowly(void **state)
     unsigned sent = fake.sent;
     wait();
     assert_int_equal(fake.sent, sent + 1);
-    stop(&s);
+    stop_watch(&s);
 }
 
 static void nonsense_in_a_stream_breaks_it_and_it_is_opened_anew(void **state)
@@ -329,7 +329,7 @@ static void nonsense_in_a_stream_breaks_it_and_it_is_opened_anew(void **state)
         assert_true(give("", 0));
         turn();
         expect(&s, "L +a +b S B R ", i);
-        stop(&s);
+        stop_watch(&s);
     }
 }
 
@@ -348,7 +348,7 @@ static void an_event_without_end_is_refused(void **state)
     finish(EA_TOO_LARGE, 200);
     expect(&s, "L +a +b S B ", 0);
     assert_non_null(strstr(kube_watch_error(s.watch)->text, "an event has more than"));
-    stop(&s);
+    stop_watch(&s);
     mem_free(filler);
 }
 
@@ -362,7 +362,7 @@ static void an_event_is_not_dated_before_its_arrival(void **state)
     clock_fake_advance_us(&fake.clock, 5000000);
     assert_true(give(stream, strlen(stream)));
     assert_int_equal(loop_now(fake.loop).us, clock_mono(&fake.clock.clock).us);
-    stop(&s);
+    stop_watch(&s);
 }
 
 static void a_stream_that_times_out_is_a_failure_only_if_it_never_opened(void **state)
@@ -379,7 +379,7 @@ static void a_stream_that_times_out_is_a_failure_only_if_it_never_opened(void **
     turn();
     finish(EA_TIMEOUT, 0);
     expect(&s, "L +a +b S B ", 0);
-    stop(&s);
+    stop_watch(&s);
 }
 
 static void overload_is_tolerated_for_15_s_after_a_silent_stream_was_ended(void **state)
@@ -409,7 +409,7 @@ static void overload_is_tolerated_for_15_s_after_a_silent_stream_was_ended(void 
         wait();
         finish(EA_EXHAUSTED, 429);
         expect(&s, "L +a +b S B ", i);
-        stop(&s);
+        stop_watch(&s);
     }
 }
 

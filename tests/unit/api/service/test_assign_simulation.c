@@ -288,7 +288,7 @@ static void start(struct worker *worker)
 }
 
 /* Half of the time, a proxy keeps the call open. */
-static void stop(struct worker *worker, bool gracefully)
+static void stop_worker(struct worker *worker, bool gracefully)
 {
     if (below(2) == 0) {
         disconnect(worker);
@@ -311,7 +311,7 @@ static void inject_fault(bool with_hangs)
     if (worker->process == 0) {
         start(worker);
     } else if (fault < 2 && !is_spared) {
-        stop(worker, fault == 0);
+        stop_worker(worker, fault == 0);
     } else if (fault == 2 && with_hangs && !is_spared) {
         for (int i = 0; i < world.n_shards; i++) {
             worker->hung[i] |= world.elections[i].lease.process == worker->process && below(2) == 0;

@@ -56,7 +56,7 @@ static void end(void *arg, uint64_t token)
     s->ended_at = s->now;
 }
 
-static void stop(void *arg, uint64_t token)
+static void shut_down(void *arg, uint64_t token)
 {
     struct scene *s = arg;
     assert_int_equal(s->running, token);
@@ -92,7 +92,7 @@ static void begin(struct scene *s, enum election_strategy strategy, int32_t prio
                       .tick_ms = 500,
                       .close_timeout_ms = 5000,
                       .seed = 7,
-                      .hooks = {lead, start, end, stop, change, note, s},
+                      .hooks = {lead, start, end, shut_down, change, note, s},
                   },
                   s->now);
 }

@@ -116,7 +116,7 @@ static void start(void)
     played_turn();
 }
 
-static void stop(void)
+static void stop_store(void)
 {
     store_close(scene.store);
     assert_false(played_is_asked());
@@ -157,7 +157,7 @@ static void it_is_up_when_the_leases_are_listed_and_the_namespace_is_there(void 
         expect(STORE_STARTING, "");
         list_nothing();
         expect(STORE_UP, "");
-        stop();
+        stop_store();
         start(); /* the other way round */
         list_nothing();
         expect(STORE_STARTING, "");
@@ -166,7 +166,7 @@ static void it_is_up_when_the_leases_are_listed_and_the_namespace_is_there(void 
         assert_int_equal(scene.status_changes, 1);
         played_wait_us(60000000);
         assert_false(played_is_asked()); /* once is enough */
-        stop();
+        stop_store();
     }
 }
 
@@ -196,7 +196,7 @@ static void what_people_must_mend_is_said_until_it_is_mended(void **state)
         }
         played_answer(201, MADE, 0);
         expect(STORE_UP, "");
-        stop();
+        stop_store();
     }
 }
 
@@ -215,16 +215,16 @@ static void an_api_server_that_is_away_is_the_watch_s_to_tell(void **state)
     expect(STORE_UP, "");
     tell(KUBE_BROKEN, NULL);
     expect(STORE_DOWN, "watch leases: busy");
-    stop();
+    stop_store();
 }
 
 static void it_may_be_closed_at_any_moment(void **state)
 {
     start(); /* the question is under way */
-    stop();
+    stop_store();
     start(); /* the pause before the next */
     played_answer(404, "namespaces \"ns\" not found", 0);
-    stop();
+    stop_store();
 }
 
 static void a_namespace_of_more_than_63_bytes_is_refused(void **state)
@@ -239,7 +239,7 @@ static void a_namespace_of_more_than_63_bytes_is_refused(void **state)
     own_namespace = "ns";
     assert_int_equal(open_store(sixty_three, &error), EA_OK);
     played_turn();
-    stop();
+    stop_store();
 }
 
 /* --- the bound --- */
@@ -319,7 +319,7 @@ static void beyond_the_bound_no_new_election_is_taken_and_the_answer_says_what_h
     assert_true(q.done);
     assert_int_equal(q.request.err, EA_UNAVAILABLE);
     arena_reset(&q.arena);
-    stop();
+    stop_store();
 }
 
 /* --- an API server that is no help --- */
@@ -351,7 +351,7 @@ static void a_failed_call_asks_for_the_check_again(void **state)
         played_answer(201, MADE, 0);
         expect(STORE_UP, "");
         arena_reset(&q.arena);
-        stop();
+        stop_store();
     }
 }
 
@@ -379,7 +379,7 @@ static void conflicts_without_end_are_no_storm(void **state)
                        STR("Lease update failed: too many conflicts with other writers; retry later")));
     assert_true(played_requests() - before <= 40);
     arena_reset(&q.arena);
-    stop();
+    stop_store();
 }
 
 static void an_api_server_that_has_forgotten_is_believed_and_listed_anew(void **state)
@@ -401,7 +401,7 @@ static void an_api_server_that_has_forgotten_is_believed_and_listed_anew(void **
                   0);
     assert_true(q.done && q.request.err == EA_OK && q.request.elected);
     arena_reset(&q.arena);
-    stop();
+    stop_store();
 }
 
 /* --- what agents of one name share --- */
@@ -452,7 +452,7 @@ static void what_was_said_to_one_agent_is_known_to_all_of_its_name(void **state)
     tell_status(KUBE_DELETED, STATUS_LEASE("8", ""));
     assert_string_equal(share("zone 1", NULL, &done), "");
     expect_asked(LEASES); /* it is created again, for the store ID */
-    stop();
+    stop_store();
 }
 
 static void who_writes_at_once_with_others_takes_nothing_back(void **state)
@@ -477,7 +477,7 @@ static void who_writes_at_once_with_others_takes_nothing_back(void **state)
     assert_true(done);
     assert_string_equal(share("a", NULL, &done), "standby");
     assert_string_equal(share("a", "active", &done), "asks");
-    stop(); /* who waits is told */
+    stop_store(); /* who waits is told */
     assert_true(done);
 }
 
@@ -501,7 +501,7 @@ static void a_list_without_it_is_made_sure_of(void **state)
     played_answer(403, "exceeded quota", 0);
     assert_string_equal(share("a", NULL, &done), "");
     assert_false(played_is_asked());
-    stop();
+    stop_store();
 }
 
 int main(void)
