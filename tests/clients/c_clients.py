@@ -12,6 +12,7 @@ from typing import Any
 
 from harness import clock
 from harness.ports import free_port
+from harness.preload import preload_path
 from harness.program import BUILD, SANITIZER, Program
 
 C_CLIENTS = ("libelection", "electctl", "sidecar")
@@ -23,7 +24,7 @@ EVENTS = {"start": "started", "over": "canceled", "stopped": "stopped"}
 def faulty_host_environment() -> dict[str, str]:
     """Preloads faulty_host.c, beside the movable clock if the test uses it."""
     variables = clock.environment()
-    return {**variables, "LD_PRELOAD": f"{variables.get('LD_PRELOAD', '')} {BUILD}/tests/faulty_host.so".strip(),
+    return {**variables, "LD_PRELOAD": f"{variables.get('LD_PRELOAD', '')} {preload_path(BUILD / 'tests/faulty_host.so')}".strip(),
             "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
 
 

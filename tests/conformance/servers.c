@@ -357,6 +357,20 @@ static void name_nodes(struct servers *servers)
     };
 }
 
+/* LD_PRELOAD cannot hold a path with a space, so this path refers to a descriptor that stays open. */
+static const char *clock_library(void)
+{
+    static char path[64];
+    if (path[0] == '\0') {
+        int fd = open(SERVER_CLOCK_LIBRARY, O_RDONLY | O_CLOEXEC);
+        if (fd < 0) {
+            die("%s: %s", SERVER_CLOCK_LIBRARY, strerror(errno));
+        }
+        (void)snprintf(path, sizeof path, "/proc/%d/fd/%d", (int)getpid(), fd);
+    }
+    return path;
+}
+
 struct servers *servers_start(const struct servers_plan *plan)
 {
     char path[PATH_BYTES + 16];
@@ -374,7 +388,7 @@ struct servers *servers_start(const struct servers_plan *plan)
     (void)snprintf(path, sizeof path, "%s/clock", servers->directory);
     make_clock(servers, path);
     /* Ours has asked for nothing to be loaded any more: this is for the children. */
-    if (setenv("LD_PRELOAD", SERVER_CLOCK_LIBRARY, 1) != 0 || setenv(SERVER_CLOCK_VARIABLE, path, 1) != 0) {
+    if (setenv("LD_PRELOAD", clock_library(), 1) != 0 || setenv(SERVER_CLOCK_VARIABLE, path, 1) != 0) {
         die("out of memory");
     }
     for (unsigned i = 0; i < servers->n; i++) {

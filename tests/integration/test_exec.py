@@ -275,8 +275,8 @@ def test_a_signal_to_the_group_reaches_the_command_once_and_never_stops_the_agen
 
 
 # Resigns when it is asked to stop.
-RESIGNING = f"""trap '{ELECTCTL} elect resign job alice && exit 6' INT TERM
-{ELECTCTL} elect campaign job alice 10m >/dev/null && echo leading && while :; do sleep 0.05; done"""
+RESIGNING = f"""trap '"{ELECTCTL}" elect resign job alice && exit 6' INT TERM
+"{ELECTCTL}" elect campaign job alice 10m >/dev/null && echo leading && while :; do sleep 0.05; done"""
 
 
 def test_the_command_can_resign_after_ctrl_c():

@@ -279,7 +279,7 @@ def test_the_command_in_an_alert_can_be_pasted(site, tmp_path):
     commands = [json.loads(f'"{text}"') for text in re.findall(r"`(electctl [^`]*)`", report)]
     assert len(rules) == 5 and len(commands) == len(rules) * len(names), report
     for command in commands:
-        done = subprocess.run(["sh", "-c", f"{BUILD}/{command}"], env={"ELECTCTL_HOST": site.agent.url}, capture_output=True, text=True, timeout=60, check=False)
+        done = subprocess.run(["sh", "-c", f"'{BUILD}'/{command}"], env={"ELECTCTL_HOST": site.agent.url}, capture_output=True, text=True, timeout=60, check=False)
         assert "0 2 * * *" in done.stdout, (command, done)
 
 

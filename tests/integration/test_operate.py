@@ -164,7 +164,7 @@ def prometheus(machine):
     ((_, _, config),) = steps("Connect Prometheus")
     machine.type(f"""
 mkdir -p /etc/prometheus
-cp {ROOT}/deploy/prometheus/alerts.yaml /etc/election-agent/ca.crt ~/prometheus.token /etc/prometheus/
+cp "{ROOT}"/deploy/prometheus/alerts.yaml /etc/election-agent/ca.crt ~/prometheus.token /etc/prometheus/
 cat >/etc/prometheus/walk.yml <<'END'
 global: {{scrape_interval: 1s}}
 {config}END

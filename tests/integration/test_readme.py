@@ -25,7 +25,7 @@ def checkout(tmp_path_factory):
     """Runs the setup commands in a stand-in for a checkout. Returns its directory and the shell's variables afterward."""
     home = tmp_path_factory.mktemp("checkout")
     (home / "clients").symlink_to(ROOT / "clients")
-    (home / "Makefile").write_text(f".PHONY: build\nbuild:\n\tln -s {BUILD} build\n")
+    (home / "Makefile").write_text(f".PHONY: build\nbuild:\n\tln -s '{BUILD}' build\n")
     (home / "scheduler.py").write_text(blocks("README.md", "python")[0])
     # pip would download the build back end, so offer it the system's. For pip, the value 0 turns isolation off.
     (home / "backend").mkdir()

@@ -2,6 +2,7 @@
 import time
 
 import pytest
+from harness.preload import preload_path
 from harness.program import BUILD
 from harness.redis_setup import make_cluster, managed, on, servers  # noqa: F401
 from harness.replicated import Endpoint
@@ -36,7 +37,7 @@ def test_a_stalled_agent_starts_no_hold_off(agents, servers, managed, tmp_path, 
     agent = agents(**on([slow], REDIS_MODE=mode, THREADS=1, REDIS_OPERATION_TIMEOUT="10s"))
     environment = agent.environment()
     agent.environment = lambda: {
-        **environment, "LD_PRELOAD": str(BUILD / "tests/conformance/slow_recv.so"), "ELECTION_TEST_SLOW_RECV": str(tmp_path / "busy"),
+        **environment, "LD_PRELOAD": preload_path(BUILD / "tests/conformance/slow_recv.so"), "ELECTION_TEST_SLOW_RECV": str(tmp_path / "busy"),
         "ASAN_OPTIONS": environment.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
     agent.start()
     (tmp_path / "busy").touch()

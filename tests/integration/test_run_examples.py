@@ -58,7 +58,7 @@ def test_systemd_timer_of_the_guide(redis, tmp_path):
     (tmp_path / "backup.sh").chmod(0o755)
     units = {}
     for text in blocks("docs/guides/cron-and-commands.md", "ini"):
-        text = re.sub(r"redis://.*", redis.url, text).replace("/usr/bin/electctl", str(ELECTCTL)).replace("/opt/", f"{tmp_path}/")
+        text = re.sub(r"redis://.*", redis.url, text).replace("/usr/bin/electctl", shlex.quote(str(ELECTCTL))).replace("/opt/", f"{tmp_path}/")
         name = re.match(r"# (\S+)", text)[1]
         (tmp_path / name).write_text(text)
         units[name] = dict(re.findall(r"^(\w+)=(.*)$", text, re.M))
@@ -121,7 +121,7 @@ def test_a_container_works_until_it_is_stopped(machine):
 def test_a_service_is_up_and_says_who_leads(machine, tmp_path):
     unit = dict(re.findall(r"^(\w+)=(.*)$", (EXAMPLES / "worker.service").read_text(), re.M))
     assert unit["Type"] == "notify" and unit["SuccessExitStatus"] == str(128 + signal.SIGTERM)
-    command = unit["ExecStart"].replace("/usr/local/bin/electctl", str(ELECTCTL)).replace("/usr/local/bin/", f"{tmp_path}/bin/").split()
+    command = shlex.split(unit["ExecStart"].replace("/usr/local/bin/electctl", shlex.quote(str(ELECTCTL))).replace("/usr/local/bin/", f"{tmp_path}/bin/"))
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(str(tmp_path / "notify"))
         manager.settimeout(20 * SLOW)

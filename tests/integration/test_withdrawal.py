@@ -124,7 +124,7 @@ def test_a_command_starts_after_the_response_to_its_campaign_was_lost(agent, pro
 
 def test_an_orphan_of_exec_resigns_after_its_command_has_stopped(agents, redis, tmp_path):
     agent = agents(DRIVER="redis", REDIS_URLS=redis.url).start()
-    worker = f"{ELECTCTL} run job --priority=5 --min-tenure=1h --term=10m -- sh -c 'echo leads; sleep 1000'"
+    worker = f"'{ELECTCTL}' run job --priority=5 --min-tenure=1h --term=10m -- sh -c 'echo leads; sleep 1000'"
     launcher = Program()
     launcher.run(BUILD / "election-agent", "exec", f"--store={redis.url}", "--", "sh", "-c", f"{worker} & echo $! >pid; read line",
                  stdin=subprocess.PIPE, cwd=tmp_path)
