@@ -1,67 +1,109 @@
 #!/usr/bin/env bash
-# Lists everything that is missing or too old to build the three programs. Meson would stop at the first one.
+# Lists everything that is missing or too old to build the three programs, and the next step. Meson would stop at the first one.
 # With --packages, prints "DEBIAN_PACKAGE VERSION" for each of them instead, and succeeds.
+# shellcheck disable=SC2317 # program() and library() are called by name
 set -euo pipefail
 
 read -ra cc <<<"${CC:-cc}"
 
 has_header() { "${cc[@]}" -E -x c - <<<"#include <$1>" >/dev/null 2>&1; }
 
+# Prints the installed version if it is lower than VERSION.
+outdated() { # KIND NAME VERSION
+    local found
+    [ "$3" != 0 ] || return 0
+    case "$1 $2" in
+    program*) found=$("$2" --version) ;;
+    *glibc) found=$(getconf GNU_LIBC_VERSION | sed 's/.* //') ;;
+    *) found=$(pkg-config --modversion "$2") ;;
+    esac 2>/dev/null || return 0
+    printf '%s\n' "$3" "$found" | sort -CV || echo "$found"
+}
+
 program() { # NAME VERSION
     command -v "$1" >/dev/null && { [ "$2" = 0 ] || printf '%s\n' "$2" "$("$1" --version)" | sort -CV; }
 }
 
 library() { # NAME VERSION
+    if [ "$1" = glibc ]; then
+        has_header gnu/libc-version.h && [ -z "$(outdated library "$@")" ]
+        return
+    fi
     pkg-config --atleast-version="$2" "$1" 2>/dev/null && return
     case $1 in
-    glibc) has_header gnu/libc-version.h ;;
     llhttp) has_header llhttp.h || [ -f /usr/share/llhttp/llhttp.c ] ;;
     lmdb) ! pkg-config --exists lmdb 2>/dev/null && has_header lmdb.h ;; # its authors provide no .pc file
     *) return 1 ;;
     esac
 }
 
-# The kind, the name, the minimum version or 0, and the Debian package. "a|b" is a if the release has it, otherwise b.
+# The kind, the name, the minimum version or 0, and the packages of Debian, Fedora and Arch Linux.
+# "a|b" is a if the release has it, otherwise b.
 requirements=(
-    "program ${cc[0]} 0 gcc"
-    "program meson 1.0.0 meson"
-    "program ninja 0 ninja-build"
-    "program pkg-config 0 pkg-config"
-    "program python3 0 python3"
-    "program protoc 0 protobuf-compiler"
-    "program protoc-gen-c 0 protobuf-c-compiler"
-    "library glibc 0 libc6-dev"
-    "library hiredis 0.14 libhiredis-dev"
-    "library jansson 2.13 libjansson-dev"
-    "library libcurl 7.87 libcurl4-openssl-dev"
-    "library libnghttp2 1.52 libnghttp2-dev"
-    "library libpq 10 libpq-dev"
-    "library libprotobuf-c 1.4 libprotobuf-c-dev"
-    "library libssl 3.0 libssl-dev"
-    "library libuv 1.44 libuv1-dev"
-    "library libxxhash 0 libxxhash-dev"
-    "library llhttp 0 libllhttp-dev|node-llhttp"
-    "library lmdb 0.9.24 liblmdb-dev"
-    "library yaml-0.1 0 libyaml-dev"
-    "library zlib 0 zlib1g-dev"
+    "program ${cc[0]} 0 gcc gcc gcc"
+    "program meson 1.0.0 meson meson meson"
+    "program ninja 0 ninja-build ninja-build ninja"
+    "program pkg-config 0 pkg-config pkgconf-pkg-config pkgconf"
+    "program python3 0 python3 python3 python"
+    "program protoc 0 protobuf-compiler protobuf-compiler protobuf"
+    "program protoc-gen-c 0 protobuf-c-compiler protobuf-c-compiler protobuf-c"
+    "library glibc 2.34 libc6-dev glibc-devel glibc"
+    "library hiredis 0.14 libhiredis-dev hiredis-devel hiredis"
+    "library jansson 2.13 libjansson-dev jansson-devel jansson"
+    "library libcurl 7.87 libcurl4-openssl-dev libcurl-devel curl"
+    "library libnghttp2 1.52 libnghttp2-dev libnghttp2-devel libnghttp2"
+    "library libpq 10 libpq-dev libpq-devel postgresql-libs"
+    "library libprotobuf-c 1.4 libprotobuf-c-dev protobuf-c-devel protobuf-c"
+    "library libssl 3.0 libssl-dev openssl-devel openssl"
+    "library libuv 1.44 libuv1-dev libuv-devel libuv"
+    "library libxxhash 0 libxxhash-dev xxhash-devel xxhash"
+    "library llhttp 0 libllhttp-dev|node-llhttp llhttp-devel llhttp"
+    "library lmdb 0.9.24 liblmdb-dev lmdb-devel lmdb"
+    "library yaml-0.1 0 libyaml-dev libyaml-devel libyaml"
+    "library zlib 0 zlib1g-dev zlib-devel zlib"
 )
 
-missing=()
+install=()
+if command -v apt-get >/dev/null; then
+    : # deps.sh installs the packages
+elif command -v dnf >/dev/null; then
+    install=(dnf install)
+elif command -v pacman >/dev/null; then
+    install=(pacman -S --needed)
+fi
+
+missing=() packages=() too_old=false
 for requirement in "${requirements[@]}"; do
-    read -r kind name version package <<<"$requirement"
+    read -r kind name version debian fedora arch <<<"$requirement"
     if "$kind" "$name" "$version"; then
         continue
     elif [ "${1:-}" = --packages ]; then
-        echo "$package $version"
+        echo "$debian $version"
         continue
     fi
-    [ "$version" = 0 ] || name+=" >= $version"
+    if [ "${install[0]:-}" = dnf ]; then package=$fedora; else package=$arch; fi
+    [[ " ${packages[*]:-} " == *" $package "* ]] || packages+=("$package")
+    found=$(outdated "$kind" "$name" "$version")
     [ "$kind" = program ] || kind="development files"
     [ "$name" != glibc ] || kind+="; musl is not supported"
+    [ -z "$found" ] || kind="found $found" too_old=true
+    [ "$version" = 0 ] || name+=" >= $version"
     missing+=("$name ($kind)")
 done
-if [ ${#missing[@]} -gt 0 ]; then
-    echo "Missing build requirements; install them with your package manager:" >&2
-    printf '    %s\n' "${missing[@]}" >&2
-    exit 1
+[ ${#missing[@]} -gt 0 ] || exit 0
+
+exec >&2
+echo "Missing build requirements:"
+printf '    %s\n' "${missing[@]}"
+if $too_old; then
+    echo "The versions found are too old. Upgrade them, or run the agent with Docker Compose:"
+elif [ ${#install[@]} -gt 0 ]; then
+    [ "$(id -u)" = 0 ] || install=(sudo "${install[@]}")
+    echo "To install them, run:"
+    echo "    ${install[*]} ${packages[*]}"
+    echo "If this system lacks a package, run the agent with Docker Compose:"
+else
+    echo "Install them with your package manager, or run the agent with Docker Compose:"
 fi
+echo "    docker compose -f deploy/compose.yaml up --build --wait"
+exit 1

@@ -20,8 +20,8 @@ class Machine:
             (home / directory).mkdir(parents=True)
         for script in ("deps.sh", "check_requirements.sh", "apt_install.sh"):
             shutil.copy(ROOT / "tools" / script, home / "tools")
-        deps = home / "tools/deps.sh"
-        deps.write_text(re.sub("/usr/(?=sbin|lib)", f"{home}/usr/", deps.read_text()))  # hides this machine's servers
+        for copy in home / "tools/deps.sh", home / "tools/check_requirements.sh":  # hides this machine's servers and llhttp
+            copy.write_text(re.sub("/usr/(?=sbin|lib|share)", "./usr/", copy.read_text()))
         for name in UTILITIES:
             (home / "bin" / name).symlink_to(shutil.which(name))
         for name in ("cc", "ninja", "pkg-config", "python3", "protoc", "protoc-gen-c"):
@@ -62,7 +62,7 @@ def test_without_apt_everything_that_is_missing_or_too_old_is_listed(machine):
     machine.program("pkg-config", '[ "$2" != libuv ]')
     result = machine.run("deps.sh", "build")
     assert result.returncode == 1
-    assert result.stderr.split("\n    ")[1:] == ["meson >= 1.0.0 (program)", "ninja (program)", "libuv >= 1.44 (development files)\n"]
+    assert result.stderr.splitlines()[1:-2] == ["    meson >= 1.0.0 (found 0.61.2)", "    ninja (program)", "    libuv >= 1.44 (development files)"]
 
 
 def test_only_what_the_target_lacks_is_installed(machine):
@@ -80,8 +80,8 @@ def test_a_system_that_is_too_old_learns_what_it_lacks_before_anything_is_instal
     machine.program("apt-cache", 'case $2 in libuv1-dev) v=1.43.0-1 ;; libcurl4-*) v=1:7.81.0-1 ;; *) v=99 ;; esac; echo "  Candidate: $v"')
     result = machine.run("deps.sh", "build")
     assert (result.returncode, machine.installed()) == (1, [])
-    assert result.stderr.splitlines()[1:] == ["    libcurl4-openssl-dev 7.87 or later is required, but this system offers 7.81.0-1",
-                                              "    libuv1-dev 1.44 or later is required, but this system offers 1.43.0-1"]
+    assert result.stderr.splitlines()[1:-2] == ["    libcurl4-openssl-dev 7.87 or later is required, but this system offers 7.81.0-1",
+                                                "    libuv1-dev 1.44 or later is required, but this system offers 1.43.0-1"]
 
 
 def test_without_root_the_missing_packages_are_listed_and_only_those_of_the_build_stop_it(machine):
