@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Runs `make run`, the README's demo and `make test` in a new minimal Debian root, where no installed package can hide a
-# missing installation step. It tests the tracked files as they are in the working tree.
+# missing installation step. It tests the tracked files as they are in the working tree, unpacked from a ZIP file into a
+# path with a space.
 #
 #   fresh_root.sh [--as-root] [--keep] [--release] [SUITE]
 #
 # The commands run as an ordinary user with sudo, unless --as-root is given. --keep leaves the root for inspection. SUITE is
-# bookworm (the default) or trixie. --release runs `make release` instead. The exit status is 77 if this machine cannot
-# create a root.
+# bookworm (the default) or trixie. --release runs `make release` in a Git clone instead. The exit status is 77 if this
+# machine cannot create a root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH=$PATH:/usr/sbin
@@ -30,7 +31,8 @@ done
 root=$(mktemp -d "/var/tmp/election-$suite.XXXXXX")
 trap 'if $keep; then echo "The root remains in $root"; else rm -rf --one-file-system "$root"; fi' EXIT
 echo "Creating a Debian $suite root, to run the commands as $user"
-tools/debian_root.sh create "$root" "$suite" make,git,sudo,ca-certificates
+if $release; then unpacker=git; else unpacker=unzip; fi
+tools/debian_root.sh create "$root" "$suite" "make,$unpacker,sudo,ca-certificates"
 cp "${SSL_CERT_FILE:-/etc/ssl/certs/ca-certificates.crt}" "$root/etc/host-ca.crt" # for a proxy with a private CA
 
 home=/root path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
@@ -41,15 +43,23 @@ if [ $user != root ]; then
     echo 'Defaults env_keep += "http_proxy https_proxy no_proxy"' >>"$root/etc/sudoers.d/$user"
 fi
 checkout=$home/election-agent
-command=("$checkout/tools/readme_commands.sh")
-! $release || command=(make -C "$checkout" release)
 git clone --quiet --no-hardlinks . "$root$checkout"
 git diff --binary HEAD | git -C "$root$checkout" apply --index --allow-empty
+if $release; then
+    command=(make -C "$checkout" release)
+else
+    download="election-agent-main (1)" # the name of a second download
+    tree=$(git -C "$root$checkout" write-tree)
+    git -C "$root$checkout" archive --prefix="$download/" --output="$root$home/source.zip" "$tree"
+    rm -rf "${root:?}$checkout"
+    chroot "$root" unzip -q "$home/source.zip" -d "$home"
+    command=("$home/$download/tools/readme_commands.sh")
+fi
 chroot "$root" chown -R $user: $home
 
 # With CI set, a skip fails unless it is listed. Otherwise a package that is not installed would only cause skips.
 environment=(HOME="$home" USER="$user" PATH="$path" CI=true EA_TEST_EXPECTED_SKIPS=tests/expected_skips_fresh.txt
-    NODE_EXTRA_CA_CERTS=/etc/host-ca.crt)
+    BUILD_WERROR=true NODE_EXTRA_CA_CERTS=/etc/host-ca.crt)
 for name in http_proxy https_proxy no_proxy; do
     [ -z "${!name:-}" ] || environment+=("$name=${!name}")
 done

@@ -20,6 +20,7 @@ jobs:
       image: debian:12
       options: --init # the tests need a PID 1 that reaps orphans
     env:
+      BUILD_WERROR: "true"
       EA_TEST_EXPECTED_SKIPS: tests/expected_skips_fresh.txt
     steps:
       - name: Install Git and make

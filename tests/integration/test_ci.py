@@ -10,7 +10,7 @@ from test_tour import ROOT
 # Fails as the variables BROKEN (before any test) and FAILING (in a test) specify. The first counts are part of a test's output.
 STAND_IN = """#!/bin/sh
 name=$(basename "$0" .sh)${1:+ $*}
-echo "$name, CI=$CI" >>calls
+echo "$name, CI=$CI, BUILD_WERROR=$BUILD_WERROR" >>calls
 [ "$name" != "$BROKEN" ] || { echo "cannot start" >&2; exit "$STATUS"; }
 [ "$name" != "deps optional" ] || exit 0
 if [ "$name" = "$FAILING" ]; then failed=2; else failed=0; fi
@@ -20,7 +20,7 @@ echo "lint: 3 passed, 0 failed, 0 skipped (45 s)"
 echo "10 passed, $failed failed, 1 skipped"
 [ $failed = 0 ] || { echo "make: *** Error 1" >&2; exit 2; }
 """
-README, FRAMEWORKS, REST = "fresh_root", "make test-frameworks", "make test-all TEST_ARGS=--rest"
+TOOLCHAIN, README, FRAMEWORKS, REST = "newest_toolchain", "fresh_root", "make test-frameworks", "make test-all TEST_ARGS=--rest"
 
 
 @pytest.fixture
@@ -29,7 +29,7 @@ def ci(tmp_path):
     for directory in ".ci", "tools":
         (tmp_path / directory).mkdir()
     shutil.copy(ROOT / ".ci/run", tmp_path / ".ci")
-    for name, text in {"fresh_root.sh": STAND_IN, "deps.sh": STAND_IN, "make": STAND_IN, "git": "#!/bin/sh\necho false\n"}.items():
+    for name, text in {**dict.fromkeys(["newest_toolchain.sh", "fresh_root.sh", "deps.sh", "make"], STAND_IN), "git": "#!/bin/sh\necho false\n"}.items():
         (tmp_path / "tools" / name).write_text(text)
         (tmp_path / "tools" / name).chmod(0o755)
     (tmp_path / "calls").touch()
@@ -37,7 +37,7 @@ def ci(tmp_path):
     def run(*stages, **variables):
         done = subprocess.run([tmp_path / ".ci/run", *stages], env={"PATH": f"{tmp_path}/tools:/usr/bin:/bin", **variables},
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120)
-        return done, [call.removesuffix(", CI=true") for call in (tmp_path / "calls").read_text().splitlines()]
+        return done, [call.removesuffix(", CI=true, BUILD_WERROR=true") for call in (tmp_path / "calls").read_text().splitlines()]
 
     return run
 
@@ -47,14 +47,14 @@ def table(done):
 
 
 @pytest.mark.parametrize("stages, variables, calls, rows, status, counts", [
-    ([], {}, [README, FRAMEWORKS, REST], ["readme", "frameworks", "rest"], 0, (30, 0, 3)),
+    ([], {}, [TOOLCHAIN, README, FRAMEWORKS, REST], ["toolchain", "readme", "frameworks", "rest"], 0, (40, 0, 4)),
     (["frameworks"], {}, [FRAMEWORKS], ["frameworks"], 0, (10, 0, 1)),
     (["rest", "readme"], {}, [REST, README], ["rest", "readme"], 0, (20, 0, 2)),
-    ([], {"FAILING": FRAMEWORKS}, [README, FRAMEWORKS], ["readme", "frameworks (failed)"], 2, (20, 2, 2)),
-    ([], {"BROKEN": FRAMEWORKS, "STATUS": "2"}, [README, FRAMEWORKS], ["readme", "frameworks (failed)"], 2, (10, 1, 1)),
-    ([], {"BROKEN": README, "STATUS": "5"}, [README], ["readme (failed)"], 1, (0, 1, 0)),
+    ([], {"FAILING": FRAMEWORKS}, [TOOLCHAIN, README, FRAMEWORKS], ["toolchain", "readme", "frameworks (failed)"], 2, (30, 2, 3)),
+    ([], {"BROKEN": FRAMEWORKS, "STATUS": "2"}, [TOOLCHAIN, README, FRAMEWORKS], ["toolchain", "readme", "frameworks (failed)"], 2, (20, 1, 2)),
+    ([], {"BROKEN": README, "STATUS": "5"}, [TOOLCHAIN, README], ["toolchain", "readme (failed)"], 1, (10, 1, 1)),
     (["readme"], {"BROKEN": README, "STATUS": "77"}, [README, "deps optional", "make test"], ["readme"], 0, (10, 0, 1)),
-    ([], {"BROKEN": README, "STATUS": "77", "FAILING": "make test"}, [README, "deps optional", "make test"], ["readme (failed)"], 2, (10, 2, 1)),
+    ([], {"BROKEN": README, "STATUS": "77", "FAILING": "make test"}, [TOOLCHAIN, README, "deps optional", "make test"], ["toolchain", "readme (failed)"], 2, (20, 2, 2)),
 ])
 def test_stages_run_until_one_fails(ci, stages, variables, calls, rows, status, counts):
     done, called = ci(*stages, **variables)
@@ -73,4 +73,4 @@ def test_the_table_has_the_passes_of_each_stage(ci):
 @pytest.mark.parametrize("name", ["unknown", "", "readme frameworks", "--help"])
 def test_an_unknown_stage_is_rejected_before_any_runs(ci, name):
     done, called = ci("readme", name)
-    assert (called, done.returncode, done.stdout) == ([], 2, f'unknown stage "{name}"; the stages are: readme frameworks rest\n')
+    assert (called, done.returncode, done.stdout) == ([], 2, f'unknown stage "{name}"; the stages are: toolchain readme frameworks rest\n')
