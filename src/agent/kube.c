@@ -19,16 +19,21 @@ enum err agent_open_kube(struct agent *agent, struct error *error)
                                  .shares_backoff = true,
                              },
                              &reason);
-    if (kube_library_error() != NULL) {
+    agent->kube_error = kube_library_error();
+    if (agent->kube_error != NULL) {
         log_warning("kube", "pod lookup is disabled: libcurl is not available", LOG_TEXT("why", reason.text));
         return EA_OK;
     }
     if (err == EA_NOT_ENABLED && config->kube_config != NULL) {
+        agent->kube_error =
+            "pod lookup is disabled: cannot use the configured kubeconfig; correct kube.config";
         log_warning("kube", "pod lookup is disabled: cannot use the configured kubeconfig",
                     LOG_TEXT("kube.config", config->kube_config), LOG_TEXT("why", reason.text));
         return EA_OK;
     }
     if (err == EA_NOT_ENABLED) {
+        agent->kube_error = "pod lookup is disabled: no cluster configuration found; "
+                            "run the agent in a pod with a service account, or set kube.config";
         log_info("kube", "pod lookup is disabled: no cluster configuration found",
                  LOG_TEXT("why", reason.text));
         return EA_OK;

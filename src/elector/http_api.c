@@ -300,6 +300,7 @@ static enum err open_group_server(struct route_group_server *group_server, const
                                   struct error *error)
 {
     static const char *const names[GROUPS] = {"leader", "probes", "metrics"};
+    static const char *const flags[GROUPS] = {"--http", "--probe-address", "--metrics-address"};
     struct loop *loop = group_server->api->options.loop;
     struct http_limits limits = http_limits_default;
     limits.body_bytes = 1024;
@@ -309,6 +310,7 @@ static enum err open_group_server(struct route_group_server *group_server, const
     struct listener_options listen = {
         .address = str_of(address->host),
         .port = address->port,
+        .port_setting = flags[group_server->group],
         .admit = admit,
         .on_accept = on_accept,
         .user = group_server,

@@ -16,6 +16,7 @@ struct tls_identity;
 struct listener_options {
     struct str address; /* "::" (dual stack), "0.0.0.0", "127.0.0.1" or "localhost", "::1", or "unix:/path" */
     uint16_t port;      /* If 0, the kernel chooses a port; see listener_port(). Unused for a Unix socket. */
+    const char *port_setting; /* Optional. The setting that error messages name for changing `port`. */
     /*
      * The descriptor of an inherited listening socket, or 0 to open a new socket. If it is set, the listener
      * duplicates the descriptor and ignores `address` and `port`. Connections then wait in the kernel's queue

@@ -48,6 +48,7 @@ struct api_options {
     bool is_private;        /* The agent serves only the command of `exec`. */
     bool public_admin_port; /* The rules in `auth` do not apply to the admin port, which is read-only. */
     struct kube *kube; /* The Kubernetes client, which runs on worker 0. NULL if Kubernetes is not enabled. */
+    const char *kube_error;        /* Why `kube` is NULL although kube.enable is set, or NULL. */
     struct kube_cache *kube_cache; /* If NULL, every GetPods call queries the API server. */
     bool metrics_page; /* Whether api_handler serves GET /metrics. api_admin_handler always does. */
     /*

@@ -235,7 +235,7 @@ void pods_get(struct api_call *call)
     const PB(GetPodsRequest) *request = (const PB(GetPodsRequest) *)call->request;
     struct error error = ERROR_NONE;
     if (options->kube == NULL) {
-        const char *reason = kube_library_error();
+        const char *reason = options->kube_error;
         call_fail(call, EA_NOT_ENABLED,
                   reason != NULL ? str_of(reason)
                                  : STR("Kubernetes is not enabled in this agent; set kube.enable to true"));
