@@ -27,15 +27,17 @@ build_typescript() {
 
 # The layout is that of a module proxy, for GOPROXY=file://DIRECTORY/go.
 build_go() {
-    local module dir
+    local module dir released
     module=$(sed -n 's/^module //p' go.mod)
     dir=$out/go/$module/@v
     mkdir -p "$dir" "$work/zip/$module@v$version"
     cp -r . "$work/zip/$module@v$version"
-    cp go.mod "$dir/v$version.mod"
     # `go get` reads the go.mod of the version that a program requires before it can upgrade it.
-    # See docs/operations/upgrade-0.1.md.
-    printf 'module %s\n\ngo 1.21\n' "$module" >"$dir/v0.1.0.mod"
+    # go.sum has that file's checksum. Every earlier release has this text.
+    sed -n 's/^## \([0-9][0-9.]*\).*/\1/p' "$root/CHANGELOG.md" | while read -r released; do
+        printf 'module %s\n\ngo 1.21\n' "$module" >"$dir/v$released.mod"
+    done
+    cp go.mod "$dir/v$version.mod"
     echo "v$version" >"$dir/list"
     echo "{\"Version\":\"v$version\"}" >"$dir/v$version.info"
     rm -f "$dir/v$version.zip"
