@@ -105,6 +105,8 @@ def test_one_replica_leads_under_exec_and_an_operator_moves_the_leader(terminal,
 def test_the_example_leads_at_a_shared_agent(terminal, agent):
     program = terminal(pointed_at(agent, command("README.md", "ELECTION_ENDPOINTS=localhost")))
     assert token(program) == int(agent.json("GET", "/election/scheduler")[1]["token"])
+    program.interrupt()
+    assert "Traceback" not in program.output
 
 
 @pytest.mark.thorough

@@ -100,15 +100,12 @@ def test_no_test_repeats_the_version(files):
     assert [f"{name}: use harness.version.VERSION" for name, text in files.items() if name.startswith("tests/") and mentions(text, [VERSION])] == []
 
 
-def test_commit_hashes_appear_only_in_the_tables_of_builds(files):
+def test_commit_hashes_appear_only_in_the_table_of_builds(files):
     commits = {commit[:7]: commit for commit in [*COMMITS.values(), *git("rev-list", "HEAD").split()]}
     found = [(name, word) for name, text in files.items() if not name.startswith("tests/")
              for word in re.findall(r"\b[0-9a-f]{7,40}\b", text) if commits.get(word[:7], "").startswith(word)]
-    assert [f"{name}: {word}" for name, word in found if name != NOTES] == []
-    table = re.findall(r"^\| Build (\d) \| `(\w+)` \|", files[NOTES], re.M)
-    assert table == [(name, commit) for name, commit in COMMITS.items() if name.isdigit()]
-    assert [word for _, word in found] == [commit for _, commit in table]
-    assert [name for name, text in files.items() if any(commit[:7] in text for commit in COMMITS.values())] == [NOTES, "tests/builds.txt"]
+    assert found == []
+    assert [name for name, text in files.items() if any(commit[:7] in text for commit in COMMITS.values())] == ["tests/builds.txt"]
 
 
 @pytest.mark.parametrize("tag, status", [(f"v{VERSION}", 0), ("v0.1.0", 1), (f"v{VERSION}-rc1", 1)], ids=["same", "earlier", "suffix"])

@@ -1,4 +1,4 @@
-# Deprecated, because its token never expires. Use ../elector-sidecar: see docs/operations/upgrade-0.1.md.
+# Deprecated, because its token never expires. Use ../elector-sidecar: see README.md.
 # Adds the elector sidecar to every Deployment with the label election-agent/elector=enabled.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
