@@ -17,7 +17,7 @@ from harness.electctl import NO, WRONG_USE, YES, Electctl
 from harness.events import Events
 from harness.pairs import LONG, eventually, postgres_for
 from harness.postgres import PgBouncer
-from harness.previous import RELEASE_0_3, RELEASE_0_4, released, released_file
+from harness.previous import RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, released, released_file
 from harness.program import BUILD, NotYet, Program, wait_for
 from harness.redis_setup import all_count, servers  # noqa: F401
 from harness.rest_calls import campaign, leader_of, resign
@@ -476,6 +476,25 @@ def test_release_0_4_shares_records(site, agents):
     assert "max_attempts" not in before and not site.show()["attempts_exhausted"] and site.show("again")["history"] == "r"
     assert Electctl(old_agent).run("jobs", "pause", "--all", "--for=2h", "--cancel")[0] == YES
     assert site.stored() == {**before, "paused_until": site.show()["paused_until"]} != before
+
+
+@thorough
+@pytest.mark.parametrize("site", ["redis"], indirect=True)
+def test_release_0_5_shares_retry_times_and_attempt_limits(site, agents):
+    old, new = released("electctl", RELEASE_0_5), BUILD / "electctl"
+    old_agent = agents("old", DRIVER=None, EMBEDDED_PATH=None, STORE=site.targets[-1][1])
+    old_agent.program = released("election-agent", RELEASE_0_5)
+    old_agent.start()
+    for name, writer, rewriter in ("upgrade", old, new), ("rollback", new, old):
+        for job, limit, field in (f"{name}-once", 1, "max_attempts"), (name, 2, "retry_at"):
+            assert site.start("run", job, NOON, f"--attempts={limit}", "--", "false", program=writer).ended() == 1
+            [row] = (row for row in old_agent.json("GET", "/jobs")[1]["jobs"] if row["election"] == job)
+            before = site.stored(job)
+            assert before[field] and row.items() <= site.show(job).items()
+            assert site.start("jobs", "pause", job, "--for=1h", program=rewriter).ended() == 0
+            assert site.stored(job) == {**before, "paused_until": site.show(job)["paused_until"]}
+    site.write(attempt=attempt("failed"), retry_at=FUTURE)
+    assert Electctl(old_agent).json("jobs")[1]["jobs"][0]["retry_at"] == site.show()["retry_at"] == FUTURE
 
 
 @thorough

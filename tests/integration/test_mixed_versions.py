@@ -1,4 +1,4 @@
-"""A rolling upgrade from build 4, on the data that the release has written."""
+"""A rolling upgrade from an earlier release, on the data that the release has written."""
 import os
 import subprocess
 
@@ -7,7 +7,7 @@ import pytest
 from harness.contenders import Contenders
 from harness.electctl import NO, Electctl
 from harness.pairs import postgres_for
-from harness.previous import BUILD_4, released
+from harness.previous import BUILD_4, RELEASE_0_5, released
 from harness.program import BUILD
 from harness.redis_setup import make_cluster, servers  # noqa: F401
 from harness.rest_calls import campaign, extend, leader_of, resign
@@ -27,9 +27,10 @@ def store(request, clock, servers):  # noqa: F811
 
 
 @pytest.mark.thorough
-def test_old_and_new_agents_share_elections_shards_and_jobs(store, agents, clock):
+@pytest.mark.parametrize("release", [BUILD_4, RELEASE_0_5])
+def test_old_and_new_agents_share_elections_shards_and_jobs(store, agents, clock, release):
     url, mode = store
-    old_electctl, new_electctl = released("electctl", BUILD_4), BUILD / "electctl"
+    old_electctl, new_electctl = released("electctl", release), BUILD / "electctl"
 
     def start(name, program):
         agent = agents(name, DRIVER=None, EMBEDDED_PATH=None, STORE=url, REDIS_MODE=mode)
@@ -46,7 +47,7 @@ def test_old_and_new_agents_share_elections_shards_and_jobs(store, agents, clock
         return code, {row["election"]: row["state"] for row in result["jobs"]}
 
     direct = ["--store", url, *(["--redis-mode", mode] if mode else [])]
-    old = start("old", released("election-agent", BUILD_4))
+    old = start("old", released("election-agent", release))
     token = campaign(old, "leader", "ann", LONG)[1]["token"]
     ann = Member(old, "ann", term=LONG)
     settle([ann])

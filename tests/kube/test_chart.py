@@ -8,6 +8,7 @@ import yaml
 
 import apiserver
 from harness.agent import SLOW
+from harness.previous import RELEASE_0_5, released_file
 from harness.servers import program
 from harness.version import VERSION
 from manifests import CHART, chart
@@ -92,6 +93,10 @@ def test_an_existing_service_account_and_a_cpu_target(render):
         ("kube", False), ("networkPolicy", False), ("podDisruptionBudget", False), ("serviceMonitor", True), ("autoscaling", True)))])
 def test_released_names_have_the_effect_of_the_usual_ones(render, former, usual):
     assert render(former) == render(usual) != render({})
+
+
+def test_a_copy_of_the_released_values_has_the_effect_of_the_defaults(render):
+    assert render(released_file(RELEASE_0_5, "deploy/helm/election-agent/values.yaml")) == render({})
 
 
 @pytest.mark.parametrize("values, named", [
