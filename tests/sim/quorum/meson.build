@@ -12,6 +12,7 @@ qsim_lib = static_library(
   'scenarios.c',
   'scenarios_ended.c',
   'scenarios_holdoff.c',
+  'scenarios_tokenless.c',
   'stage.c',
   'weather.c',
   'weeks.c',

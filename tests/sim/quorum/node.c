@@ -733,7 +733,10 @@ void node_execute(struct qsim *sim, struct flight *flight)
     if (call.keys != NULL) {
         check_owner_kept(sim, node, flight->election, before);
         bool ends = writes && c->verb != QUORUM_SET && c->verb != QUORUM_RENEW && c->verb != QUORUM_REPAIR;
-        check_held(sim, node, flight->election, ends);
+        /* The grant key can outlive an evicted lease key. A command that leaves it in place ends nothing. */
+        bool keeps_grant =
+            call.t == NULL && node_tenure(sim, node, flight->election) == NULL && call.keys->grant.exists;
+        check_held(sim, node, flight->election, ends && !keeps_grant);
     }
     NOTE(sim,
          "  n%u a%u: %s e%u %c t=%" PRIu64 " o=%" PRIu64 ".%" PRIu64 " -> %s %c t=%" PRIu64 " F=%" PRIu64,

@@ -887,6 +887,7 @@ static const struct scenario scenarios[] = {
     SCENARIO(s25_stalled_node_is_reported),
     {"s26_ended_lease_stays_ended", s26_ended_lease_stays_ended, false, ENDED_VARIANTS},
     {"s26_ended_lease_on_one_node", s26_ended_lease_stays_ended, true, ENDED_SINGLE_VARIANTS},
+    {"s27_lease_without_a_common_token", s27_lease_without_a_common_token, false, TOKENLESS_VARIANTS},
 #define SINGLE(name) {#name, name, true},
     HOLDOFF_SCENARIOS(SINGLE)
 #undef SINGLE

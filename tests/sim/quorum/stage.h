@@ -63,6 +63,10 @@ enum quorum_node_state stage_state(struct stage *stage, unsigned agent, unsigned
 #define ENDED_SINGLE_VARIANTS 54
 void s26_ended_lease_stays_ended(struct stage *stage);
 
+/* scenarios_tokenless.c */
+#define TOKENLESS_VARIANTS 9
+void s27_lease_without_a_common_token(struct stage *stage);
+
 /* scenarios_holdoff.c: these run on one node. */
 #define HOLDOFF_SCENARIOS(SCENARIO)             \
     SCENARIO(s24_former_primary_lingers)        \

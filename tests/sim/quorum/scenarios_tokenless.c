@@ -1,0 +1,77 @@
+/*
+ * Scenario 27: a node restarts while a valid lease has no token in common on its nodes (I29). Placeholders,
+ * foreign renewals and failed campaigns leave such states. Each case runs twice, with the nodes rotated.
+ */
+#include "base/mem.h"
+#include "stage.h"
+
+#define TERM_MS     20000
+#define RECOVERY_MS 5000
+
+enum copy { ABSENT, NO_TOKEN, TOKEN, HIGHER_TOKEN };
+
+static const struct tokenless_case {
+    enum copy copies[3]; /* the first node restarts */
+    enum memory_fate fate;
+    bool waits; /* the node rejoins only when the lease has expired */
+} cases[] = {
+    {{TOKEN, HIGHER_TOKEN, ABSENT}, MEMORY_KEPT, true},
+    {{HIGHER_TOKEN, TOKEN, ABSENT}, MEMORY_KEPT, true},
+    {{TOKEN, NO_TOKEN, ABSENT}, MEMORY_KEPT, true},
+    {{TOKEN, NO_TOKEN, ABSENT}, MEMORY_EMPTY, true},
+    {{NO_TOKEN, NO_TOKEN, ABSENT}, MEMORY_EMPTY, true},
+    {{TOKEN, HIGHER_TOKEN, ABSENT}, MEMORY_EMPTY, false},
+    {{TOKEN, TOKEN, ABSENT}, MEMORY_KEPT, false},
+    {{HIGHER_TOKEN, TOKEN, TOKEN}, MEMORY_KEPT, false},
+    {{NO_TOKEN, NO_TOKEN, NO_TOKEN}, MEMORY_EMPTY, false},
+};
+
+_Static_assert(ARRAY_LENGTH(cases) == TOKENLESS_VARIANTS, "one variant per case");
+
+static void change_copy(struct keys *keys, enum copy copy)
+{
+    keys->grant.exists = copy != ABSENT;
+    keys->grant.claimed = copy == HIGHER_TOKEN;
+    if (copy == ABSENT) {
+        keys->lease = NOBODY;
+    } else if (copy == NO_TOKEN) {
+        keys->lease_expires_ms++; /* a foreign renewal */
+    } else if (copy == HIGHER_TOKEN) {
+        keys->grant.old_fence = keys->fence;
+        keys->fence = ++keys->grant.claim.token;
+    }
+}
+
+/* Counts the nodes that would accept another candidate. A foreign agent also uses a recovering node. */
+static unsigned count_free(struct stage *stage, bool include_recovering)
+{
+    unsigned n = 0;
+    for (unsigned node = 0; node < stage->sim->n_nodes; node++) {
+        n += stage_lease_on(stage, node) != L && (include_recovering || node_admitted(stage->sim, node)) ? 1
+                                                                                                         : 0;
+    }
+    return n;
+}
+
+void s27_lease_without_a_common_token(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    const struct tokenless_case *c = &cases[stage->variant];
+    for (unsigned round = 0; round < 2; round++) {
+        NOTE(sim, "case %u, node %u", stage->variant, round);
+        (void)stage_crown(stage, round, L, TERM_MS);
+        agent_crash(sim, round); /* it would restore the lease from its own record */
+        for (unsigned i = 0; i < sim->n_nodes; i++) {
+            change_copy(&sim->nodes[(round + i) % sim->n_nodes].memory.keys[0], c->copies[i]);
+        }
+        stage_restart(stage, round, c->fate);
+        for (int64_t ms = 0; ms < RECOVERY_MS; ms++) {
+            stage_run(stage, 1);
+            EXPECT(stage, count_free(stage, c->fate == MEMORY_KEPT) < sim->majority);
+        }
+        EXPECT(stage, node_admitted(sim, round) == !c->waits);
+        stage_run(stage, TERM_MS);
+        EXPECT(stage, node_admitted(sim, round));
+    }
+    (void)stage_crown(stage, 2, B, TERM_MS);
+}
