@@ -56,6 +56,10 @@ def alternate(rounds: int, measures: Sequence[Callable[[], T]]) -> list[list[T]]
     return results
 
 
+def with_children(pid: int) -> list[int]:
+    return [pid, *map(int, pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split())]
+
+
 def cpu_seconds(pid: int) -> float:
     """User and system time of the threads that exist now."""
     return sum(int((task / "schedstat").read_text().split()[0]) for task in pathlib.Path(f"/proc/{pid}/task").iterdir()) / 1e9

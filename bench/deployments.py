@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 import grpc
 
-from common import BUILD, Agent, free_port, wait_for
+from common import BUILD, Agent, free_port, wait_for, with_children
 from harness import proto
 from harness.postgres import PASSWORD, Postgres
 from harness.redis import Server
@@ -175,10 +175,7 @@ class OnPostgres(Agents):
         return f"postgres://app:{PASSWORD}@127.0.0.1:{self.primary.port},127.0.0.1:{self.standby.port}/app"
 
     def pids(self) -> list[int]:
-        pids = super().pids()
-        for server in self.primary, self.standby:
-            pids += [server.pid, *map(int, pathlib.Path(f"/proc/{server.pid}/task/{server.pid}/children").read_text().split())]
-        return pids
+        return super().pids() + with_children(self.primary.pid) + with_children(self.standby.pid)
 
     def prepare_failure(self) -> tuple[int, Callable[[], object]]:
         """The standby is promoted immediately. A failover manager would first need time to detect the failure."""
