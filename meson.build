@@ -38,6 +38,7 @@ add_project_arguments(
     '-fno-common',
     '-fno-strict-aliasing',
     '-fstack-protector-strong',
+    '-fzero-init-padding-bits=unions', # since gcc 15, {0} otherwise clears only the first member of a union
   ),
   language: 'c',
 )
