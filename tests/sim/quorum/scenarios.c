@@ -888,6 +888,7 @@ static const struct scenario scenarios[] = {
     {"s26_ended_lease_stays_ended", s26_ended_lease_stays_ended, false, ENDED_VARIANTS},
     {"s26_ended_lease_on_one_node", s26_ended_lease_stays_ended, true, ENDED_SINGLE_VARIANTS},
     {"s27_lease_without_a_common_token", s27_lease_without_a_common_token, false, TOKENLESS_VARIANTS},
+    {"s27_leader_keeps_renewing", s27_leader_keeps_renewing, false, 2},
 #define SINGLE(name) {#name, name, true},
     HOLDOFF_SCENARIOS(SINGLE)
 #undef SINGLE

@@ -18,8 +18,6 @@ static const struct tokenless_case {
     {{TOKEN, HIGHER_TOKEN, ABSENT}, MEMORY_KEPT, true},
     {{HIGHER_TOKEN, TOKEN, ABSENT}, MEMORY_KEPT, true},
     {{TOKEN, NO_TOKEN, ABSENT}, MEMORY_KEPT, true},
-    {{TOKEN, NO_TOKEN, ABSENT}, MEMORY_EMPTY, true},
-    {{NO_TOKEN, NO_TOKEN, ABSENT}, MEMORY_EMPTY, true},
     {{TOKEN, HIGHER_TOKEN, ABSENT}, MEMORY_EMPTY, false},
     {{TOKEN, TOKEN, ABSENT}, MEMORY_KEPT, false},
     {{HIGHER_TOKEN, TOKEN, TOKEN}, MEMORY_KEPT, false},
@@ -74,4 +72,24 @@ void s27_lease_without_a_common_token(struct stage *stage)
         EXPECT(stage, node_admitted(sim, round));
     }
     (void)stage_crown(stage, 2, B, TERM_MS);
+}
+
+/* Another candidate occupies one node. A second node restarts empty, or with the leader's previous lease. */
+void s27_leader_keeps_renewing(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    uint64_t token = stage_crown(stage, 0, L, TERM_MS);
+    sim->nodes[0].snapshot = sim->nodes[0].memory;
+    (void)stage_resign(stage, 0, L, token);
+    stage_run(stage, 20);
+    stage_set_foreign(stage, 2);
+    token = stage_crown(stage, 0, L, LONG_MS);
+    stage_restart(stage, 0, stage->variant == 0 ? MEMORY_EMPTY : MEMORY_OLD);
+    for (int64_t ms = 0; ms < RECOVERY_MS; ms += LONG_MS / 3) {
+        stage_run(stage, LONG_MS / 3);
+        const struct ask *renewal = stage_extend(stage, 0, L, LONG_MS, token);
+        stage_run(stage, 20);
+        EXPECT(stage, stage_said(renewal, EA_OK));
+    }
+    EXPECT(stage, node_admitted(sim, 0));
 }

@@ -64,8 +64,9 @@ enum quorum_node_state stage_state(struct stage *stage, unsigned agent, unsigned
 void s26_ended_lease_stays_ended(struct stage *stage);
 
 /* scenarios_tokenless.c */
-#define TOKENLESS_VARIANTS 9
+#define TOKENLESS_VARIANTS 7
 void s27_lease_without_a_common_token(struct stage *stage);
+void s27_leader_keeps_renewing(struct stage *stage);
 
 /* scenarios_holdoff.c: these run on one node. */
 #define HOLDOFF_SCENARIOS(SCENARIO)             \

@@ -29,7 +29,7 @@ struct quorum;
     FAULT(claim_all_at_once)   /* bug: a claim replaces a grant that may still reach a majority */   \
     FAULT(undo_before_reply)   /* bug: the undo for an unresponsive node is dropped */               \
     FAULT(refill_unchecked)    /* bug: a renewal rewrites a missing lease despite a higher token */  \
-    FAULT(restore_tokens_only) /* bug: a restore ignores a lease that no token identifies */         \
+    FAULT(restore_tokens_only) /* bug: a restore removes a lease that no token identifies */         \
     FAULT(holdoff_one_term)    /* bug: the hold-off after a failover lasts one term, not two */      \
     FAULT(holdoff_adopts)      /* bug: a former leader's campaign can win during a hold-off */       \
     FAULT(holdoff_no_request)  /* bug: the hold-off ignores the requested term */                    \

@@ -3,12 +3,12 @@
  * restore never extends a lease (I16). A restore runs for each lease in known_leases.c that a usable node
  * lacks, and for every election during a resync.
  *
- * A restore reads all nodes once. It is postponed while a lease could be valid that no token identifies
- * (I29). Otherwise it examines the lease with the highest token, and the first matching case applies:
+ * A restore reads all nodes once and examines the lease with the highest token. The first matching case
+ * applies:
  *
  *  1. The lease cannot be on a majority, even counting the nodes that lost data or did not reply. It has
  *     ended or never won, so it is removed from the recovering nodes. Otherwise a node that returns with
- *     old data could give it a majority (I18).
+ *     old data could give it a majority (I18). It is kept if its holder may need it for a majority (I29).
  *  2. This agent has granted or renewed a later lease, which a majority has lost. If all nodes replied and
  *     none has seen a higher token, the later lease is copied to all nodes (I19).
  *  3. A majority of nodes is ready and holds the lease. The lease is active, and is copied to every other
@@ -41,6 +41,7 @@ struct restore {
     struct list link;        /* in quorum->restores */
     bool is_for_resync;      /* started by resync.c */
     bool needs_another_pass; /* true if this restore only removed an obsolete lease, and must be repeated */
+    bool kept_obsolete; /* true if such a lease cannot be removed yet, so that its node must not rejoin */
     /* the deadline of the lease that this agent remembers for the election, if any */
     struct mono valid_until;
     uint8_t holder_lengths[QUORUM_NODES_MAX];
@@ -144,34 +145,26 @@ struct restore_counts {
     int64_t left_ms; /* the longest remaining TTL among the nodes with the token */
 };
 
-static bool has_result(const struct attempt *a, const struct attempt_slot *s)
-{
-    return slot_is_current(a, s) &&
-           (s->result == QUORUM_NAME || s->result == QUORUM_NONE || s->result == QUORUM_RECOVERING);
-}
-
-/*
- * A recovering node could have lost the lease with this token only if it now holds no lease with a token, and
- * has accepted no higher token. The age of a lease without a token is unknown.
- */
-static bool may_have_lost(const struct attempt_slot *s, uint64_t token)
-{
-    return s->was_recovering && s->seen.token == 0 && (token == 0 || s->raw_fence <= token);
-}
-
 static struct restore_counts count_replies(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
     struct restore_counts counts = {0};
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        if (!has_result(a, s)) {
+        bool has_result = slot_is_current(a, s) && (s->result == QUORUM_NAME || s->result == QUORUM_NONE ||
+                                                    s->result == QUORUM_RECOVERING);
+        if (!has_result) {
             counts.may_hold++;
             continue;
         }
         bool holds = token != 0 && s->seen.token == token;
         counts.replied++;
         counts.ready += s->was_recovering ? 0 : 1;
-        counts.may_hold += holds || may_have_lost(s, token) ? 1 : 0;
+        /*
+         * A recovering node could have lost the lease with this token. That is possible only if it now holds
+         * no lease with a token, and has accepted no higher token.
+         */
+        bool may_have_lost = s->was_recovering && s->seen.token == 0 && s->raw_fence <= token;
+        counts.may_hold += holds || may_have_lost ? 1 : 0;
         counts.ready_holding += holds && !s->was_recovering ? 1 : 0;
         /*
          * If a node lacks `token` but has accepted a higher one, a later lease could exist. s->raw_fence is
@@ -260,7 +253,7 @@ static void copy_grant(struct quorum *q, struct attempt *a, int64_t left_ms, boo
 /* Completes the restore after its writes, and records which nodes still lack the lease. */
 static void finish(struct quorum *q, struct attempt *a)
 {
-    bool succeeded = !restore_of(a)->needs_another_pass;
+    bool succeeded = !restore_of(a)->needs_another_pass && !restore_of(a)->kept_obsolete;
     uint32_t missing_nodes = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
@@ -284,6 +277,27 @@ static void finish(struct quorum *q, struct attempt *a)
 }
 
 /*
+ * Returns true if the holder of this recovering node's lease could have a majority by its name, but only with
+ * the recovering nodes (I29). A valid lease loses its token in a placeholder or a foreign renewal, and a failed
+ * campaign of its holder can then leave a different token on each node.
+ */
+static bool may_complete_majority(const struct quorum *q, const struct attempt *a,
+                                  const struct attempt_slot *lease)
+{
+    struct restore_counts counts = count_replies(q, a, lease->seen.token);
+    unsigned other_tokens = 0;
+    unsigned ready = 0;
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct attempt_slot *s = &a->slots[i];
+        if (slot_is_current(a, s) && s->name_hash == lease->name_hash) {
+            other_tokens += s->seen.token != lease->seen.token ? 1 : 0;
+            ready += s->was_recovering ? 0 : 1;
+        }
+    }
+    return other_tokens > 0 && ready < q->majority && counts.may_hold + other_tokens >= q->majority;
+}
+
+/*
  * Removes the lease with this token from the recovering nodes (I18). The caller has determined that the lease
  * is not active. On ready nodes, the lease is left to expire.
  */
@@ -291,8 +305,13 @@ static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t
 {
     for (unsigned i = 0; i < q->n; i++) {
         struct attempt_slot *s = &a->slots[i];
-        if (slot_is_current(a, s) && s->seen.token != 0 && s->seen.token == token && is_recovering(q, s) &&
-            !s->in_flight) {
+        if (!slot_is_current(a, s) || token == 0 || s->seen.token != token || !is_recovering(q, s) ||
+            s->in_flight) {
+            continue;
+        }
+        if (may_complete_majority(q, a, s) && !q->faults.restore_tokens_only) {
+            restore_of(a)->kept_obsolete = true;
+        } else {
             send_removal(q, a, s);
             restore_of(a)->needs_another_pass = true;
         }
@@ -401,53 +420,12 @@ static bool has_conflicting_grant(const struct quorum *q, const struct attempt *
 }
 
 /*
- * Returns true if the holder of the lease in `lease` could have a majority that includes a recovering node,
- * although none of its tokens can (I29). A valid lease loses its token in a placeholder or a foreign renewal,
- * and a failed campaign of its holder can then leave a different token on each node.
- */
-static bool may_lead_without_token(const struct quorum *q, const struct attempt *a,
-                                   const struct attempt_slot *lease)
-{
-    unsigned ready = 0;
-    unsigned recovering = 0;
-    unsigned unknown = 0;
-    for (unsigned i = 0; i < q->n; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        if (!has_result(a, s)) {
-            unknown++;
-        } else if (s->name_hash != lease->name_hash) {
-            recovering += may_have_lost(s, lease->seen.token) ? 1 : 0;
-        } else if (s->seen.token != 0 && count_replies(q, a, s->seen.token).may_hold >= q->majority) {
-            return false;
-        } else if (s->was_recovering) {
-            recovering++;
-        } else {
-            ready++;
-        }
-    }
-    return recovering > 0 && ready < q->majority && ready + recovering + unknown >= q->majority;
-}
-
-static bool must_postpone(const struct quorum *q, const struct attempt *a)
-{
-    if (mono_sub(q->now.mono, a->sent_at) > q->options.operation_timeout_ms * 1000 / STALE_TIMEOUT_DIVISOR) {
-        return true; /* a node stalled, so the other replies may be outdated */
-    }
-    for (unsigned i = 0; i < q->n && !q->faults.restore_tokens_only; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        if (has_result(a, s) && s->result == QUORUM_NAME && may_lead_without_token(q, a, s)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/*
  * Decides which lease to copy to which nodes, once all have replied. The top of this file explains each case.
  */
 static void decide(struct quorum *q, struct attempt *a)
 {
-    if (must_postpone(q, a)) {
+    if (mono_sub(q->now.mono, a->sent_at) > q->options.operation_timeout_ms * 1000 / STALE_TIMEOUT_DIVISOR) {
+        /* A node stalled, so the other replies may be outdated. Fail, and retry later. */
         attempt_complete(q, a, EA_UNAVAILABLE, NULL);
         return;
     }
