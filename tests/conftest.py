@@ -1,7 +1,8 @@
-"""Selects the tests of a run and ends those that hang.
+"""Selects the tests of a run, ends those that hang, and reports failures with their programs' logs.
 
-EA_TEST_VARIANT names the build under test (release, asan, tsan, coverage). EA_TEST_PART=quick leaves out the tests marked `thorough`, and
-EA_TEST_PART=rest runs those, and the quick tests that the ASan build leaves out. EA_TEST_HANGS_S overrides the time limit of a test.
+EA_TEST_VARIANT names the build under test (release, asan, tsan, coverage). EA_TEST_PART=quick leaves out the tests marked `thorough`, and in
+the release build also those marked `repetition`. EA_TEST_PART=rest runs the thorough tests, and all that the ASan build leaves out.
+EA_TEST_HANGS_S overrides the time limit of a test.
 """
 import ctypes
 import faulthandler
@@ -9,6 +10,8 @@ import gc
 import json
 import os
 import pathlib
+import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -121,9 +124,20 @@ def is_thorough(item):
     return bool(item.get_closest_marker("thorough")) and not (VARIANT == "asan" and item.get_closest_marker("sanitized"))
 
 
+def is_repetition(item: pytest.Item) -> bool:
+    mark = item.get_closest_marker("repetition")
+    return mark is not None and not ("quick" in mark.kwargs and mark.kwargs["quick"] in item.name.partition("[")[2])
+
+
+def needs_earlier_release(item: pytest.Item) -> bool:
+    return is_thorough(item) and not vars(item.module).keys().isdisjoint({"released", "previous", "previous_agent"})
+
+
 def is_selected(item, part):
     """CI runs the quick tests in a minimal root, which skips those that need Go, Java or privileges. "rest" and ASan make up for that."""
-    return not is_thorough(item) if part == "quick" else is_thorough(item) or is_release_only(item.path)
+    if part == "quick":
+        return not is_thorough(item) and not (VARIANT == "release" and is_repetition(item))
+    return is_thorough(item) or is_release_only(item.path)
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m and -k remove tests
@@ -132,8 +146,8 @@ def pytest_collection_modifyitems(config, items):
     if part:
         config.hook.pytest_deselected(items=[item for item in items if not is_selected(item, part)])
         items[:] = [item for item in items if is_selected(item, part)]
-    # The longest units of work start first.
-    items.sort(key=lambda item: not item.get_closest_marker("xdist_group"))
+    # The longest units of work start first. Meanwhile, tools/test.py builds the earlier releases.
+    items.sort(key=lambda item: (needs_earlier_release(item), not item.get_closest_marker("xdist_group")))
     file = config.getoption("selection_file")
     if file and os.environ.get("PYTEST_XDIST_WORKER", "gw0") == "gw0":
         files = {mark: sorted({str(item.path) for item in items if item.get_closest_marker(mark)}) for mark in ("timed", "serial")}
@@ -147,6 +161,29 @@ def pytest_collection():
     yield
     gc.freeze()
     gc.enable()
+
+
+def pytest_runtest_logstart() -> None:
+    if programs := sys.modules.get("harness.program"):
+        programs.forget_logs()
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport():
+    report = (yield).get_result()
+    if report.failed and (programs := sys.modules.get("harness.program")):
+        report.sections.extend(programs.log_tails())
+
+
+def pytest_terminal_summary(terminalreporter, config) -> None:
+    """Prints the command that repeats each failed test."""
+    variables = {"EA_TEST_SEED": "1", **os.environ}
+    assignments = [f"{name}={shlex.quote(value)}" for name, value in sorted(variables.items())
+                   if (name.startswith("EA_TEST_") and name != "EA_TEST_PART") or (name.endswith("SAN_OPTIONS") and VARIANT != "release")]
+    for test in sorted({report.nodeid for outcome in ("failed", "error") for report in terminalreporter.stats.get(outcome, [])}):
+        file, separator, name = re.sub(r"@[^\[\]]*$", "", test).partition("::")  # xdist appends the group
+        command = [sys.executable, "-m", "pytest", os.path.relpath(config.rootpath / file, config.invocation_params.dir) + separator + name]
+        terminalreporter.write_line(f"To repeat: {' '.join(assignments)} {shlex.join(command)}")
 
 
 def pytest_assertrepr_compare(op, left, right):

@@ -1,4 +1,8 @@
-"""Runs the test suite in the directory of each client library, and counts its results. None of them needs a C build."""
+"""Runs the test suite in the directory of each client library, and counts its results. None of them needs a C build.
+
+As a program, it runs one suite.
+"""
+import argparse
 import importlib.util
 import os
 import pathlib
@@ -8,8 +12,8 @@ import sys
 import tempfile
 from collections.abc import Callable
 
-from results import Counts, count_junit, count_skip
-from steps import ROOT, run
+from results import Counts, count_junit, count_skip, report_failure
+from steps import ROOT, handle_signals, run
 
 JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]  # halves the CPU time of a short run
 JUNIT_JARS = ["junit-jupiter-api", "junit-jupiter-engine", "junit-platform-commons", "junit-platform-console", "junit-platform-engine",
@@ -22,7 +26,7 @@ def skip(language: str, reason: str) -> Counts:
     return count_skip("release", f"clients/{language}", reason)
 
 
-def run_suite(language: str, count: Callable[[str], Counts], *commands: list[str]) -> Counts:
+def run_suite(language: str, count: Callable[[str], Counts], *commands: list[str], suite: str = "") -> Counts:
     """Runs the commands until one fails. `count` gets the last output. A suite in which no test passed has failed."""
     env = {name: value for name, value in os.environ.items() if not name.startswith("ELECTION_")}
     for command in commands:
@@ -31,7 +35,7 @@ def run_suite(language: str, count: Callable[[str], Counts], *commands: list[str
             break
     counts = count(result.stdout)
     if result.returncode != 0 or not counts.passed:
-        print(f"--- clients/{language}\n{result.stdout}\n---", flush=True)
+        report_failure(f"clients/{language}", result.stdout, [sys.executable, "tools/library_tests.py", suite or language], {})
         counts.failed = max(counts.failed, 1)
     return counts
 
@@ -100,7 +104,21 @@ def java() -> Counts:
 def maven() -> Counts:
     reports = ROOT / "clients/java/target/surefire-reports"
     shutil.rmtree(reports.parent, ignore_errors=True)
-    return run_suite("java", from_reports(reports), ["mvn", "--batch-mode", f"-Dmaven.repo.local={ROOT}/.deps/maven", "test"])
+    return run_suite("java", from_reports(reports), ["mvn", "--batch-mode", f"-Dmaven.repo.local={ROOT}/.deps/maven", "test"], suite="maven")
 
 
 SUITES = [python, typescript, go, java]
+
+
+def main() -> int:
+    suites = {suite.__name__: suite for suite in [*SUITES, maven]}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("suite", choices=suites)
+    handle_signals()
+    counts = suites[parser.parse_args().suite]()
+    print(counts)
+    return 1 if counts.failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

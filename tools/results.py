@@ -4,7 +4,9 @@ import dataclasses
 import os
 import pathlib
 import re
+import shlex
 import xml.etree.ElementTree as ElementTree
+from collections.abc import Mapping, Sequence
 
 EXPECTED_SKIPS = pathlib.Path(__file__).resolve().parent.parent / os.environ.get("EA_TEST_EXPECTED_SKIPS", "tests/expected_skips.txt")
 
@@ -27,6 +29,13 @@ class Counts:
 
     def __str__(self) -> str:
         return f"{self.passed} passed, {self.failed} failed, {self.skipped} skipped"
+
+
+def report_failure(title: str, output: str, command: Sequence[str], variables: Mapping[str, str]) -> None:
+    """Prints the output, and the command that repeats the test from the root of the checkout."""
+    variables = {"EA_TEST_SEED": "1", **{name: value for name, value in os.environ.items() if name.startswith("EA_TEST_")}, **variables}
+    assignments = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items())
+    print(f"--- {title}\n{output}\nTo repeat: {assignments} {shlex.join(command)}\n---", flush=True)
 
 
 def count_skip(variant: str, test: str, reason: str) -> Counts:

@@ -6,6 +6,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import threading
 import time
 from collections.abc import Mapping, Sequence
 
@@ -13,6 +14,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 SILENCE_S = 1800  # more than any test has (tests/conftest.py), which tells better where it hangs
 
 running: set[int] = set()  # process groups
+interrupted = threading.Event()
 
 
 def members(group: int) -> str:
@@ -31,6 +33,8 @@ def tell(group: int, number: int) -> None:
 
 def run(command: Sequence[str], env: Mapping[str, str] | None = None, silence_s: float = SILENCE_S) -> subprocess.CompletedProcess[str]:
     """Its exit code and all that it said; if it has failed, before that what was left of it."""
+    if interrupted.is_set():  # another thread is still working through its steps
+        raise SystemExit(1)
     with tempfile.TemporaryFile("a+", errors="replace") as output:  # a pipe would end only with the last who inherited it
         process = subprocess.Popen(command, cwd=ROOT, env=env, stdin=subprocess.DEVNULL, stdout=output, stderr=output, process_group=0)
         running.add(process.pid)
@@ -53,6 +57,7 @@ def run(command: Sequence[str], env: Mapping[str, str] | None = None, silence_s:
 
 def interrupt(number: int, _frame: object) -> None:
     """The handler of what ends this program: no terminal and no supervisor knows the groups of its steps."""
+    interrupted.set()
     for group in list(running):
         tell(group, signal.SIGINT)  # pytest tells where it was, and ends its servers
         tell(group, signal.SIGCONT)

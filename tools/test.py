@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Builds the project and runs its tests. The last line is `N passed, N failed, N skipped`.
 
-    tools/test.py                    the release build without the thorough tests, and the quick lint checks
+    tools/test.py                    the release build without thorough tests and repetitions, and the quick lint checks
     tools/test.py --all              everything: also thorough tests, chaos, ASan+UBSan and TSan builds, and all linters
     tools/test.py --rest             --all without the longest chaos rounds, and the release build's C and quick tests that ASan repeats
     tools/test.py --frameworks       only tests/frameworks and `mvn test`, which no other run includes; `make test-frameworks` prepares them
@@ -10,9 +10,9 @@
     tools/test.py -k PATTERN         only those in tests/ whose name contains PATTERN
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
 
-Each build is tested in passes: C and ordinary Python tests in parallel, then the tests marked `timed`, one per core, then those
-marked `serial`, one at a time, then chaos. Later builds and linters run meanwhile at idle priority, and the long simulations run last,
-followed by the release archive of the last commit in a new Debian root.
+Each build is tested in passes: C and ordinary Python tests in parallel, then the tests marked `timed`, a few at a time, then those
+marked `serial`, one at a time, then chaos. The release archive of the last commit is tested last, in a new Debian root. Meanwhile, the
+builds of earlier releases, the sanitizer builds, the linters and the long simulations run at idle priority.
 A test that fails is never retried. Randomized tests derive their seeds from EA_TEST_SEED, which is printed at the start.
 """
 import argparse
@@ -31,7 +31,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import library_tests
-from results import Counts, count_junit, count_program, count_skip, skip_reasons
+from results import Counts, count_junit, count_program, count_skip, report_failure, skip_reasons
 from steps import ROOT, SILENCE_S, handle_signals, run
 
 PYTHON = "/usr/bin/python3"
@@ -41,6 +41,8 @@ JOBS_MAX = 18
 JOBS_PER_CORE = {"release": 3, "asan": 2, "tsan": 2, "coverage": 2}
 # Thorough tests run compilers, JVMs and browsers, which would starve each other for seconds.
 THOROUGH_JOBS_PER_CORE = 2
+# Timed tests sleep most of the time, but need a free core when they wake up.
+TIMED_JOBS = {"release": CORES * 3 // 2}
 # Hands out tests one at a time, so that all workers finish together. Tests of one xdist_group share a worker and its fixtures.
 DISTRIBUTION = ["--dist", "loadgroup"]
 # Uses only the CPU time that the tests leave, so it cannot delay them.
@@ -98,15 +100,15 @@ def has_module(name: str) -> bool:
         return False
 
 
-def c_tests(name: str, suites: set[str], pattern: str | None = None) -> dict[str, str]:
-    """Maps the selected C tests of a configured build to their programs.
+def c_tests(name: str, suites: set[str], pattern: str | None = None) -> dict[str, list[str]]:
+    """Maps the selected C tests of a configured build to their commands.
 
-    Meson's suites are "long" (simulations), "thorough" and "lint". Every other suite counts as "quick".
+    Meson's suites are "long" (simulations), "scripts" (long ones with a Redis server), "thorough" and "lint". Every other suite counts as "quick".
     """
     known = json.loads(run(["meson", "introspect", "--tests", BUILDS[name]["dir"]]).stdout)
     wanted = BUILDS[name].get("tests", re.compile(""))
-    return {test["name"]: os.path.relpath(test["cmd"][0], ROOT / BUILDS[name]["dir"]) for test in known
-            if ({suite.partition(":")[2] for suite in test["suite"]} & {"long", "thorough", "lint"} or {"quick"}) & suites
+    return {test["name"]: test["cmd"] for test in known
+            if ({suite.partition(":")[2] for suite in test["suite"]} & {"long", "scripts", "thorough", "lint"} or {"quick"}) & suites
             and wanted.search(test["name"]) and (pattern or "") in test["name"]}
 
 
@@ -119,7 +121,8 @@ def build(name: str, priority: Sequence[str]) -> bool:
         if result.returncode == 0:
             known = json.loads(run(["meson", "introspect", "--targets", spec["dir"]]).stdout)
             paths = [os.path.relpath(target["filename"][0], ROOT / spec["dir"]) for target in known if target["name"] in spec["programs"]]
-            env["BUILD_TARGETS"] = " ".join([*paths, *sorted(set(c_tests(name, {"quick", "thorough"}).values()))])
+            paths += {os.path.relpath(test[0], ROOT / spec["dir"]) for test in c_tests(name, {"quick", "thorough"}).values()}
+            env["BUILD_TARGETS"] = " ".join(sorted(paths))
     if result is None or result.returncode == 0:
         result = run(command, env, IDLE_SILENCE_S)
     if result.returncode != 0:
@@ -147,12 +150,35 @@ def run_c_tests(name: str, pattern: str | None, suites: set[str]) -> Counts:
         program, output = test["name"].rpartition(" / ")[2], test.get("stdout", "") + test.get("stderr", "")
         counts = count_program(name, program, test["result"], output)
         if counts.failed:
-            report(f"--- {name}: {program}\n{output}{test['result']}\n---")
+            names = ["MALLOC_PERTURB_", *(SANITIZERS if name != "release" else [])]  # Meson sets the first to a random value
+            report_failure(f"{name}: {program}", output + test["result"], ["env", "-C", BUILDS[name]["dir"], *test["command"]],
+                           {variable: test["env"][variable] for variable in names if variable in test["env"]})
         total += counts
     if len(results) < len(tests):
         report(f"--- {name}: meson ran only {len(results)} of {len(tests)} programs\n{result.stdout}\n---")
         total.failed += 1
     return total
+
+
+def run_simulations(pattern: str | None) -> Counts:
+    """Does not use Meson, which starts a session for each test: idle priority has no effect between sessions."""
+    variables = {"MALLOC_PERTURB_": str(random.randint(1, 255))}  # as Meson does
+
+    def simulate(test: str, command: list[str]) -> Counts:
+        result = run([*IDLE, *command], {**os.environ, **variables}, IDLE_SILENCE_S)
+        counts = count_program("release", test, "FAIL" if result.returncode else "OK", result.stdout)
+        if counts.failed:
+            report_failure(f"release: {test}", f"{result.stdout}exit status {result.returncode}", command, variables)
+        return counts
+
+    tests = c_tests("release", {"long"}, pattern)
+    with concurrent.futures.ThreadPoolExecutor(CORES) as pool:
+        return sum(pool.map(simulate, tests, tests.values()), Counts())
+
+
+def build_earlier_releases() -> None:
+    """Only saves time. A test builds any release that is still missing, and reports the error if that fails."""
+    run([*IDLE, "env", "-C", "tests/integration", PYTHON, "-m", "harness.previous"], silence_s=IDLE_SILENCE_S)
 
 
 def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part: str = "all") -> Counts:
@@ -168,6 +194,9 @@ def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part:
     env = {**os.environ, **SANITIZERS, "EA_TEST_BUILD": str(directory), "EA_TEST_VARIANT": name,
            "EA_TEST_PART": "" if part == "all" or pattern else part}
     env.pop("PYTHONDONTWRITEBYTECODE", None)  # without the cache, every worker compiles every test
+    if what == "parallel" and not any(ROOT.glob("tests/integration/__pycache__/test_*")):
+        run([*command, "--collect-only"], env)  # fills the cache in one process
+        junit.unlink(missing_ok=True)
     result = run(command, env)
     counts = count_junit(name, junit) if junit.exists() else Counts()
     if result.returncode != 0 and not (result.returncode == 5 and pattern):  # 5: no test has that name
@@ -197,6 +226,8 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
 
     # The thorough C tests are further store configurations. --rest runs them only in the sanitizer builds.
     suites = set() if part == "rest" else {"quick", "thorough"} if chaos or pattern else {"quick"}
+    if part != "quick":
+        suites.add("scripts")
     jobs = CORES * (JOBS_PER_CORE[name] if part == "quick" else THOROUGH_JOBS_PER_CORE)
     total = run_pass(f"{name}, parallel", lambda: run_c_tests(name, pattern, suites),
                      python("parallel", "tests", "--ignore=tests/chaos", "--ignore=tests/frameworks",
@@ -208,7 +239,7 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
     for mark in ("timed", "serial"):
         files: list[str] = selection["files"].get(mark, [])
         if files:
-            total += run_pass(f"{name}, {mark}", python(mark, *files, "-m", mark, *(workers(CORES) if mark == "timed" else [])))
+            total += run_pass(f"{name}, {mark}", python(mark, *files, "-m", mark, *(workers(TIMED_JOBS.get(name, CORES)) if mark == "timed" else [])))
     if chaos:
         total += run_pass(f"{name}, chaos", python("chaos", "tests/chaos", *workers(3), part="all" if part == "all" else "quick"))
     return total
@@ -267,10 +298,17 @@ def main() -> int:
         total += count_skip(names[0], "parallel execution", "pytest-xdist is not installed, so the Python tests run one at a time")
     background, library_runner = (concurrent.futures.ThreadPoolExecutor(1) for _ in range(2))
     try:
-        built = {name: background.submit(build, name, IDLE if name != names[0] else []) for name in names}
+        is_thorough = "release" in wanted and not quick
+        built = {name: background.submit(build, name, []) for name in names[:1]}
+        if is_thorough and not options.pattern:
+            background.submit(build_earlier_releases)
+        built |= {name: background.submit(build, name, IDLE) for name in names[1:]}
         linted = background.submit(run_pass, "lint", functools.partial(lint, quick)) if "lint" in wanted else None
         # These run during the build, or while pytest collects its tests.
         libraries = [library_runner.submit(run_pass, "libraries", *library_tests.SUITES) for _ in range(options.repeat) if "libraries" in wanted]
+        simulated = None
+        if is_thorough and built["release"].result():
+            simulated = background.submit(run_pass, "long simulations", functools.partial(run_simulations, options.pattern))
         for name in names:
             if not built[name].result():
                 total.failed += 1
@@ -284,15 +322,11 @@ def main() -> int:
                 counts = test_build(name, options.pattern, part, chaos=not quick)
                 total += counts
             if quick and not options.pattern:
-                total.deferred = counts.deferred + len(c_tests(name, {"thorough", "long"}))
-        # Not in the background: Meson starts a session for each test, and idle priority has no effect between sessions.
-        if "release" in wanted and not quick and built["release"].result():
-            total += run_pass("long simulations", functools.partial(run_c_tests, "release", options.pattern, {"long"}))
+                total.deferred = counts.deferred + len(c_tests(name, {"thorough", "scripts", "long"}))
+        if is_thorough and built["release"].result():
             files = [f"tests/release/{name}.py" for name in ("roots", "bundle", "example_image")]
             total += run_pass("release archive", functools.partial(run_pytest, "release", options.pattern, "archive", *files))
-        total = sum((future.result() for future in libraries), total)
-        if linted:
-            total += linted.result()
+        total = sum((future.result() for future in [*libraries, linted, simulated] if future), total)
     finally:
         library_runner.shutdown(cancel_futures=True)
         background.shutdown(cancel_futures=True)

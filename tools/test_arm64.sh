@@ -8,4 +8,4 @@ tools/sysroot.sh "$sysroot"
 [ -f "$sysroot/qemu.ini" ] || printf '%s\n' "[binaries]" "exe_wrapper = ['qemu-aarch64', '-L', '$sysroot/root']" >"$sysroot/qemu.ini"
 options=(--cross-file="$sysroot/cross.ini" --cross-file="$sysroot/qemu.ini" -Dwerror=true -Dbuildtype=release -Dportable=true -Dhardening=true -Db_pie=true)
 BUILD_TARGETS=meson-test-prereq tools/build.sh $dir "${options[@]}"
-meson test -C $dir --no-rebuild --print-errorlogs --timeout-multiplier 8 --no-suite long --no-suite thorough --no-suite lint "$@"
+meson test -C $dir --no-rebuild --print-errorlogs --timeout-multiplier 8 --no-suite long --no-suite scripts --no-suite thorough --no-suite lint "$@"

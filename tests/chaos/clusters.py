@@ -68,7 +68,7 @@ class PgBouncer(postgres.Server):
         self.write("pgbouncer.ini", "\n".join([
             "[databases]", f"* = host=127.0.0.1 port={port}", "[pgbouncer]", "listen_addr = 127.0.0.1", f"listen_port = {self.port}",
             "unix_socket_dir =", "auth_file = users", "pool_mode = transaction", *PGBOUNCER_RECIPE, ""]))
-        self.serve("process up", postgres.program("pgbouncer"), "pgbouncer.ini")
+        self.serve(self.is_listening, postgres.program("pgbouncer"), "pgbouncer.ini")
 
     def run(self, *command, **options):
         """Linux shares CPU time between sessions first, so the clients cannot starve a proxy that has its own."""
@@ -225,7 +225,7 @@ class PatroniNode(postgres.Server):
                 "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}}}}))
 
     def start(self):
-        return self.serve(" INFO: ", postgres.program("patroni"), "patroni.yml", HOME=self.directory, PATH="/usr/bin:/bin")
+        return self.serve(lambda: self.is_listening(self.api_port), postgres.program("patroni"), "patroni.yml", HOME=self.directory, PATH="/usr/bin:/bin")
 
     def fail_to_start(self):
         """Patroni rewrites and reloads the running server's configuration, and then exits because its API port is in use."""

@@ -21,6 +21,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "integration"), str(HERE)]
 from harness import history  # noqa: E402
 from harness.agent import BUILD, SANITIZER, SLOW, wait_for  # noqa: E402
+from harness.program import keep_log  # noqa: E402
 from harness.stalls import Stalls, Watcher  # noqa: E402
 from nodes import NodeFaults, Nodes, all_led, rage, wait_for_samples  # noqa: E402
 from run import Outcome, quorum_holdoff, repeat  # noqa: E402
@@ -72,6 +73,7 @@ class Member:
         self.lives += 1
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen([*self.command, f"seed={self.seed + self.lives}"], stdin=subprocess.PIPE, stdout=log, stderr=log)
+        keep_log(self.process, self.name, self.log.read_text)
         self.killed = False
 
     def kill(self):

@@ -176,7 +176,6 @@ class Rig:
         for program in self.programs:
             if program.running():
                 os.killpg(program.pid, signal.SIGKILL)
-        outputs = [program.output[-4000:] for program in self.adapters]
         if "proxy" in vars(self):
             self.proxy.kill()
         for relay in self.relays:
@@ -185,7 +184,6 @@ class Rig:
             self.retire(adapter)
         for program in self.programs:
             program.kill()
-        print(*outputs, *(program.output[-4000:] for program in self.programs), sep="\n")
         with contextlib.ExitStack() as stack:
             for server in self.servers:
                 stack.callback(server.stop)

@@ -70,6 +70,6 @@ redis_scripts_exe = executable(
 )
 test('conformance-redis-scripts', redis_scripts_exe, args: ['--seeds', '150'], suite: 'conformance', timeout: 300)
 if not sanitized
-  test('conformance-redis-scripts-mutations', redis_scripts_exe, args: ['--mutations', '--seeds', '150'], suite: 'long', timeout: 300)
-  test('conformance-redis-scripts-long', redis_scripts_exe, args: ['--from', '10000', '--seeds', '500'], suite: 'long', timeout: 900)
+  test('conformance-redis-scripts-mutations', redis_scripts_exe, args: ['--mutations', '--seeds', '150'], suite: 'scripts', timeout: 300)
+  test('conformance-redis-scripts-long', redis_scripts_exe, args: ['--from', '10000', '--seeds', '500'], suite: 'scripts', timeout: 900)
 endif

@@ -195,17 +195,15 @@ __attribute__((noreturn)) static void run(const struct servers *servers, const s
 {
     char port[16];
     char nodes[PATH_BYTES];
-    char log[PATH_BYTES];
     (void)snprintf(port, sizeof port, "%d", server->port);
     (void)snprintf(nodes, sizeof nodes, "nodes-%u.conf", index);
-    (void)snprintf(log, sizeof log, "log-%u", index);
     const char *cluster = servers->plan.mode == REDIS_CLUSTER ? "yes" : "no";
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     /* Its clock stands still unless the test moves it: jemalloc's threads would wait for it without a pause. */
     (void)execlp(program(), "redis-server", "--port", port, "--bind", "127.0.0.1", "--dir",
-                 servers->directory, "--save", "", "--appendonly", "no", "--logfile", log, "--daemonize",
-                 "no", "--cluster-enabled", cluster, "--cluster-config-file", nodes, "--cluster-node-timeout",
-                 CLUSTER_TIMEOUT_MS, "--jemalloc-bg-thread", "no",
+                 servers->directory, "--save", "", "--appendonly", "no", "--loglevel", "warning",
+                 "--daemonize", "no", "--cluster-enabled", cluster, "--cluster-config-file", nodes,
+                 "--cluster-node-timeout", CLUSTER_TIMEOUT_MS, "--jemalloc-bg-thread", "no",
                  servers->major >= 7 ? "--enable-debug-command" : NULL, "yes", NULL);
     (void)fprintf(stderr, "conformance: %s cannot be started: %s\n", program(), strerror(errno));
     _exit(127);

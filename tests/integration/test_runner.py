@@ -42,6 +42,35 @@ def test_a_test_that_would_pass_on_a_second_run_fails(tmp_path):
     assert run_suite(tmp_path, FAILS_ONCE) == "0 passed, 1 failed, 0 skipped"
 
 
+MARKED = """
+import pytest
+def test_quick(): pass
+@pytest.mark.thorough
+def test_thorough(): pass
+@pytest.mark.repetition
+def test_again(): pass
+@pytest.mark.repetition(quick="redis")
+@pytest.mark.parametrize("store", ["redis", "postgres"])
+def test_like_redis(store): pass
+"""
+
+
+@pytest.mark.parametrize("variant, part, directory, selected", [
+    ("release", "quick", "integration", "quick like_redis[redis]"),
+    ("asan", "quick", "integration", "quick again like_redis[redis] like_redis[postgres]"),
+    ("release", "rest", "integration", "thorough"),
+    ("release", "rest", "clients", "quick thorough again like_redis[redis] like_redis[postgres]"),
+])
+def test_ci_runs_the_repetitions_that_make_test_leaves_out(tmp_path, variant, part, directory, selected):
+    for name in ("conftest.py", "prerequisites.py", "pytest.ini"):
+        shutil.copy(TESTS / name, tmp_path)
+    (tmp_path / directory).mkdir()
+    (tmp_path / directory / "test_sample.py").write_text(MARKED)
+    output = subprocess.check_output([sys.executable, "-m", "pytest", "--collect-only", "-q"], cwd=tmp_path, text=True, timeout=120,
+                                     env={"PATH": os.environ["PATH"], "EA_TEST_VARIANT": variant, "EA_TEST_PART": part})
+    assert [line.partition("::test_")[2] for line in output.splitlines() if "::" in line] == selected.split()
+
+
 SKIPS = "import pytest\ndef test_it(): pytest.skip('no reason')\n"
 
 

@@ -1,6 +1,7 @@
 """PostgreSQL and PgBouncer on free loopback ports, run by an unprivileged user.
 
-As a program, `python3 -m harness.postgres direct|pooled` prints a URL and serves until its standard input is closed.
+As a program, `python3 -m harness.postgres direct|pooled` prints a URL and serves until its standard input is closed. It then prints
+the end of the logs, which tools/test.py shows if the test has failed.
 """
 import errno
 import fcntl
@@ -8,13 +9,14 @@ import os
 import pathlib
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
 
 from harness import clock
 from harness.ports import free_port
-from harness.program import BUILD, Program, wait_for
+from harness.program import BUILD, NotYet, Program, log_tails, wait_for
 
 PASSWORD = "s3cret-of-app"
 NOBODY = 65534
@@ -63,13 +65,18 @@ class Server(Program):
         assert done.returncode == 0, done.stderr
         return done.stdout.strip()
 
-    def serve(self, ready, *command, **env):
+    def serve(self, is_ready, *command, **env):
         self.log.clear()
         env = env or clock.environment()
         self.run(*UNPRIVILEGED, "env", *(f"{k}={v}" for k, v in env.items()), *command, cwd=self.directory)
-        self.wait_for(lambda: ready in self.output, f"{self.name} to start", 20)
+        self.wait_for(is_ready, f"{self.name} to start", 20)
         self.require_running()
         return self
+
+    def is_listening(self, port: int = 0) -> bool:
+        with socket.socket() as probe:
+            probe.settimeout(10)
+            return probe.connect_ex(("127.0.0.1", port or self.port)) == 0
 
     def shut_down(self, number=signal.SIGINT):
         if self.running():
@@ -124,8 +131,20 @@ class Postgres(Server):
         self.settings["ssl"] = "on"
         return self
 
+    def status(self) -> list[str]:
+        """The lines of the file from which pg_ctl reads the state. Unlike a connection, it uses no slot and changes no statistics."""
+        try:
+            return [line.strip() for line in (self.directory / "data/postmaster.pid").read_text().splitlines()]
+        except FileNotFoundError:
+            return []
+
     def start(self, **env):
-        return self.serve("is ready to accept", program("postgres"), "-D", "data", *(f"--{k}={v}" for k, v in self.settings.items()), **env)
+        stale = self.status()  # left by a server that was killed
+
+        def is_ready() -> bool:
+            return (status := self.status()) != stale and "ready" in status
+
+        return self.serve(is_ready, program("postgres"), "-D", "data", *(f"--{k}={v}" for k, v in self.settings.items()), **env)
 
     def configure(self, name, value):
         self.sql(f"ALTER SYSTEM SET {name} = '{value}'; SELECT pg_reload_conf();")
@@ -140,9 +159,17 @@ class Postgres(Server):
 
     def crash(self):
         """kill -9 of a server process: the postmaster ends all others and recovers from the WAL."""
-        before = self.output.count("is ready to accept")
-        os.kill(int(self.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")), signal.SIGKILL)
-        self.wait_for(lambda: self.output.count("is ready to accept") > before, "crash recovery")
+        query = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"
+        killed = self.sql(query)
+
+        def has_recovered() -> bool | NotYet:
+            try:
+                return self.sql(query) not in ("", killed)
+            except AssertionError as error:
+                return NotYet(error)
+
+        os.kill(int(killed), signal.SIGKILL)
+        self.wait_for(has_recovered, "crash recovery")
 
 
 class PgBouncer(Server):
@@ -160,7 +187,7 @@ class PgBouncer(Server):
             ["[databases]", f"* = host=127.0.0.1 port={postgres.port}", "[pgbouncer]", *(f"{k} = {v}" for k, v in settings.items()), ""]))
 
     def start(self):
-        return self.serve("process up", program("pgbouncer"), "pgbouncer.ini")
+        return self.serve(self.is_listening, program("pgbouncer"), "pgbouncer.ini")
 
     def shut_down(self, number=None):
         super().shut_down(signal.SIGKILL)
@@ -172,6 +199,8 @@ def main():
         postgres.start().sql("ALTER DATABASE app SET search_path = public, pg_catalog")
         print((pooler.start() if sys.argv[1] == "pooled" else postgres).url(), flush=True)
         sys.stdin.read()
+        for title, tail in log_tails():
+            print(title, tail, sep="\n", file=sys.stderr)
 
 
 if __name__ == "__main__":

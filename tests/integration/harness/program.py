@@ -8,6 +8,7 @@ import signal
 import subprocess
 import threading
 import time
+from collections.abc import Callable, Iterator
 
 BUILD = pathlib.Path(os.environ.get("EA_TEST_BUILD", pathlib.Path(__file__).resolve().parents[3] / "build"))
 VARIANT = os.environ.get("EA_TEST_VARIANT", "release")
@@ -20,6 +21,9 @@ SANITIZER = re.compile(r"(AddressSanitizer|LeakSanitizer|ThreadSanitizer|Undefin
 
 
 monitored = {}  # by Popen object; see monitor()
+logs = {}  # the process and its name, by the function that returns its output; see keep_log()
+EXITED_LOGS_MAX = 20
+LOG_TAIL_LINES = 30
 
 
 class NotYet:
@@ -48,9 +52,34 @@ def is_crash(status):
     return -status in (signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV)
 
 
+def keep_log(process: subprocess.Popen, name: str, output: Callable[[], str]) -> None:
+    """Adds the end of `output()` to the report of each test that fails while the process runs, or in which it exits."""
+    logs[output] = process, name
+    forget_logs(keep=EXITED_LOGS_MAX)
+
+
+def forget_logs(keep: int = 0) -> None:
+    """Releases the processes that have exited, and with them their pipes, except for the latest `keep`."""
+    exited = [output for output, (process, _) in logs.copy().items() if process.returncode is not None]
+    for output in exited[::-1][keep:]:
+        logs.pop(output, None)
+
+
+def log_tails() -> Iterator[tuple[str, str]]:
+    """Yields a title and the last lines for each program."""
+    for output, (process, name) in logs.copy().items():
+        state = "running" if process.poll() is None else f"exit status {process.returncode}"
+        try:
+            lines = output().splitlines()[-LOG_TAIL_LINES:]
+        except (OSError, ValueError) as error:
+            lines = [f"cannot read the log: {error}"]
+        yield f"Log of {name} (pid {process.pid}, {state})", "\n".join(line[:1000] for line in lines)
+
+
 def monitor(process, name, output, is_failure=is_error):
     """Once the process has failed, any wait of the current test fails with `output()`."""
     monitored[process] = current_test(), name, output, is_failure
+    keep_log(process, name, output)
 
 
 def allow_exit(process):
@@ -151,8 +180,9 @@ class Program:
         return self.process is not None and self.process.poll() is None
 
     def final_output(self):
-        """Call after the exit. The wait is limited, because a child process may hold the pipe open."""
-        self.reader.join(PATIENCE)
+        """After an exit, waits for the last lines. The wait is limited, because a child process may hold the pipe open."""
+        if not self.running():
+            self.reader.join(PATIENCE)
         return self.output
 
     def require_running(self):

@@ -10,7 +10,7 @@ from harness.program import NotYet, monitor
 from harness.servers import program
 
 NGINX = """
-daemon off; master_process off; pid {directory}/pid; error_log {directory}/error.log;
+daemon off; master_process off; pid {directory}/pid; error_log stderr;
 events {{ worker_connections 1000; }}
 http {{
     access_log off;

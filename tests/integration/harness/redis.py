@@ -7,7 +7,7 @@ import subprocess
 
 from harness import clock
 from harness.agent import free_port, wait_for
-from harness.program import NotYet, monitor
+from harness.program import NotYet, keep_log, monitor
 
 PROGRAM = os.environ.get("EA_TEST_REDIS", "redis-server")
 
@@ -115,9 +115,13 @@ class Server:
 
     def wait_until_ready(self):
         name = f"redis-server on port {self.port}"
+        keep_log(self.process, name, self.read_log)
         wait_for(self.answers, name)
-        monitor(self.process, name, lambda: (self.directory / "log").read_text(errors="replace"))
+        monitor(self.process, name, self.read_log)
         return self
+
+    def read_log(self) -> str:
+        return (self.directory / "log").read_text(errors="replace")
 
     def answers(self):
         if self.process.poll() is not None:
