@@ -78,12 +78,14 @@ IN_NAMES = IN_COMMENTS | by_word(RETIRED_IN_NAMES)
 
 
 def check_name(name: str, retired: dict[str, str]) -> Iterator[str]:
-    if not PUBLIC.fullmatch(name):
+    if not retired.keys().isdisjoint(name.lower().split("_")) and not PUBLIC.fullmatch(name):
         yield from (f'retired word "{word}" in {name}; write {retired[word]}' for word in name.lower().split("_") if word in retired)
 
 
 def check_text(text: str) -> Iterator[tuple[int, str]]:
     """Yields the offset and description of each violation."""
+    if IN_NAMES.keys().isdisjoint(re.findall(r"[^\W_]+", text.lower())):  # most files, and much faster
+        return
     for token in TOKEN.finditer(text):
         if token["name"]:
             yield from ((token.start(), problem) for problem in check_name(token["name"], IN_NAMES))
@@ -103,7 +105,7 @@ def check(root: pathlib.Path) -> list[str]:
         path, text = file.relative_to(root), file.read_text()
         problems += [f"{path}:1: {problem}" for problem in check_name(file.stem, IN_NAMES)]
         problems += [f"{path}:{line_of(text, offset)}: {problem}" for offset, problem in check_text(text)]
-        if LIBRARY.match(path.as_posix()):
+        if LIBRARY.match(path.as_posix()) and any(name in text for name in STAND_INS):
             problems += [f"{path}:{line_of(text, token.start())}: {token['name']} is null in libelection.so; see src/client/environ.c"
                          for token in TOKEN.finditer(text) if token["name"] in STAND_INS]
         for match in STRUCT.finditer(text):
