@@ -39,6 +39,7 @@ def empty_network():
     return prefix
 
 
+@pytest.mark.repetition(quick="python")
 def test_the_first_error_without_an_endpoint_names_exec(rig):
     command = [*empty_network(), *rig.command]
     candidate = rig.candidate(command=command, endpoints=None, env={"EA_STORE": "postgres://app:hunter2@127.0.0.1:1/app"})

@@ -24,6 +24,7 @@ def work_for_more_than_a_term(rig, adapter):
         rig.renews(adapter)
 
 
+@pytest.mark.repetition(quick="python")
 def test_the_pause_after_a_failure_applies_to_one_campaign(rig):
     """A busy machine can delay a campaign as much as a pause does. The test then tries again, and each failure doubles the pause."""
     leader = rig.leader(mode="supervise")
@@ -37,6 +38,7 @@ def test_the_pause_after_a_failure_applies_to_one_campaign(rig):
     pytest.fail("the client also paused after a lost lease")
 
 
+@pytest.mark.repetition(quick="python")
 def test_the_count_returns_to_zero_once_the_work_runs(rig):
     leader = rig.leader(mode="supervise", term=TERM)
     assert failures(leader) == 0

@@ -32,6 +32,7 @@ def is_short(plan):
 
 
 @pytest.mark.timed
+@pytest.mark.repetition
 def test_a_random_round_keeps_the_guarantees(tmp_path):
     variants = list(installed_variants())
     plans = (Plan(seed, episodes=1, variants=variants) for seed in range(SEED, SEED + 1000))

@@ -29,6 +29,7 @@ def runs_again(replica, job, times=2):
 
 
 @every_language
+@pytest.mark.repetition(quick="python")
 def test_run_starts_a_job_and_exits_with_its_result(bare_rig, start):
     agent, electctl, slot = bare_rig.agent, Electctl(bare_rig.agent), Slot(3600)
     replica = start("a").add("report", slot.schedule).add("broken", slot.schedule, "fail", attempts=1).supervise()

@@ -17,6 +17,7 @@ thorough = pytest.mark.thorough
 
 
 @every_language
+@pytest.mark.repetition(quick="python")
 def test_jobs_wait_for_max_runs_in_order_and_without_a_lease(bare_rig, start):
     agent, proxy, waiting = bare_rig.agent, bare_rig.proxy, ["b", "c", "a"]
     slot, later = owed(agent, "long", "report", *waiting), Slot(3600)

@@ -28,6 +28,7 @@ def takes_back(agent, job, old):
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_only_a_function_that_cannot_know_of_a_lost_lease_succeeds(bare_rig, start):
     agent, results = bare_rig.agent, {"unaware": "succeeded", "ignores": "succeeded", "fenced": "aborted", "deaf": "aborted"}
     slot, replica = owed(agent, *results), start("a", bare_rig.proxy.url, term=TERM)

@@ -36,6 +36,7 @@ def test_a_job_that_succeeds_elsewhere_while_it_waits_for_max_runs_does_not_camp
     assert sent(proxy, "GET", "report") > 1 and sent(proxy, "POST", "report") == 0
 
 
+@pytest.mark.repetition(quick="python")
 def test_each_end_of_a_command_causes_a_check_and_a_run_elsewhere_is_not_an_error(bare_rig, start):
     agent, proxy, actions = bare_rig.agent, bare_rig.proxy, ["resigned", "expired", "stepped_down"]
     slot, later, events = owed(agent), owed(agent, *actions, seconds=3600), queue.Queue()

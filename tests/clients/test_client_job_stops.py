@@ -118,6 +118,7 @@ def test_a_waiting_pause_precedes_the_retry_of_a_killed_run(bare_rig, start):
 
 
 @every_language
+@pytest.mark.repetition(quick="python")
 def test_operators_follow_a_retry_that_is_in_progress(bare_rig, start):
     agent, slot = bare_rig.agent, owed(bare_rig.agent)
     replica = start("a").add("report", slot.schedule, "ignores", attempts=1).supervise()

@@ -29,6 +29,7 @@ def reported(replica, job):
     return [line for line in replica.messages if REPLACED in line and f"default/{job}" in line]
 
 
+@pytest.mark.repetition(quick="python")
 def test_a_replaced_run_gives_up_the_lease_and_stores_only_a_success_that_is_still_owed(bare_rig, start):
     agent, proxy, faults = bare_rig.agent, bare_rig.proxy, {}
     results = {"finished": "succeeded", "owed": "failed", "fails": "failed", "unread": "failed", "held": "running"}

@@ -54,6 +54,7 @@ def test_each_time_runs_once_and_silently(bare_rig, start):
 
 
 @every_language
+@pytest.mark.repetition(quick="python")
 def test_local_runs_jobs_and_add_rejects_invalid_ones(start):
     replica = start("a", "local://", after_run="fail").add("broken", "@every 2s", "fail", attempts=1).add("report", "@every 1s")
     for arguments, cause in (("report return 0 0 @daily", '"report" has already been added'), ("other return 0 0 0 0 2 * * ?", "seconds field"),
@@ -271,6 +272,7 @@ def test_sigterm_waits_for_a_run_that_is_longer_than_a_term_also_through_a_launc
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_close_cancels_a_run_only_after_its_timeout(bare_rig, start):
     agent = bare_rig.agent
     slot = owed(agent)
@@ -321,6 +323,7 @@ def fail_only_results(proxy):
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_a_fault_at_each_step_of_a_run(bare_rig, start):
     """Each job has its own fault. They share a replica, because starting one costs more than all of the runs."""
     agent, proxy = bare_rig.agent, bare_rig.proxy
@@ -456,6 +459,7 @@ def test_forget_allows_new_attempts_but_does_not_repeat_a_success(bare_rig, star
 
 
 @every_language
+@pytest.mark.repetition(quick="python")
 def test_a_foreign_checkpoint_or_election_is_reported_and_left_alone(bare_rig, start):
     agent, slot = bare_rig.agent, Slot(-10)
     texts = {"foreign": "page 41", "damaged": slot.record()[:-1] + ', "invoked_at": "2099-01-01T00:00:00.000Z"}'}

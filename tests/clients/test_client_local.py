@@ -41,6 +41,7 @@ def watched(adapter, token):
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_a_supervised_election_needs_no_agent(rig):
     began = time.time()
     leader = local_leader(rig, mode="supervise", name="web", metadata="web:80")

@@ -18,6 +18,7 @@ def outlast(proxy, method, token=None):
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_a_checkpoint_and_a_resignation_outlast_an_outage(rig):
     leader = rig.leader(mode="supervise")
     rig.proxy.faults.update(PUT=[unavailable] * 2, GET=[unavailable], DELETE=[unavailable, replace(502, ""), unavailable])
@@ -34,6 +35,7 @@ def test_a_checkpoint_and_a_resignation_outlast_an_outage(rig):
     assert "resignation failed" not in leader.output and "ELECTION_ENDPOINTS" not in leader.output
 
 
+@pytest.mark.repetition(quick="python")
 def test_each_outage_is_logged_and_has_its_own_backoff(rig):
     """The client pauses once both endpoints have failed in the same outage."""
     leader = rig.leader(rig.proxy, rig.proxy)
@@ -89,6 +91,7 @@ def test_a_checkpoint_fails_when_the_lease_does_not_survive(rig):
     assert leader.expect("started")["token"] > leader.token
 
 
+@pytest.mark.repetition(quick="python")
 def test_a_checkpoint_that_alone_keeps_failing_gives_up_after_one_term(rig):
     leader = rig.leader(mode="supervise")
     ask(leader, "job write", "job_started")

@@ -1,4 +1,6 @@
 """A client does not add to the load of an overloaded agent."""
+import pytest
+
 from fault_proxy import forward, replace
 from harness.program import wait_for
 from job_scenario import has_result, inject, owed
@@ -7,6 +9,7 @@ overloaded = replace(412, '{"code":"UNAVAILABLE","message":"overloaded: the agen
 REJECTIONS = 3
 
 
+@pytest.mark.repetition(quick="python")
 def test_a_candidate_backs_off_and_keeps_its_connection(rig):
     ports = []
 
@@ -21,6 +24,7 @@ def test_a_candidate_backs_off_and_keeps_its_connection(rig):
     wait_for(lambda: "overloaded" in leader.output, "the log line")
 
 
+@pytest.mark.repetition(quick="python")
 def test_a_job_does_not_withdraw_a_campaign_that_was_not_executed(bare_rig, start):
     slot = owed(bare_rig.agent)
     inject(bare_rig.proxy, {"report": {"POST": [overloaded]}})

@@ -52,6 +52,7 @@ def test_a_refused_leader_stops_in_time_and_leads_again(rig, clock, refusal, err
     assert leader.expect("started")["token"] > leader.token
 
 
+@pytest.mark.repetition(quick="python")
 def test_a_leader_fails_over_repeatedly_between_agents_that_stay_reachable(rig):
     serving = "a"
 

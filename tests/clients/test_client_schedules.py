@@ -69,6 +69,7 @@ def check_against_electctl(rules, queries):
     return [found for found in ours if found[0] != "error"]
 
 
+@pytest.mark.repetition(quick="python")
 def test_scheduled_times_match_electctl(rules):
     rng = random.Random(SEED)
     texts = [random_expression(rng) for _ in range(80)]
@@ -78,6 +79,7 @@ def test_scheduled_times_match_electctl(rules):
     assert len(check_against_electctl(rules, queries)) > 70
 
 
+@pytest.mark.repetition(quick="python")
 def test_daylight_saving_changes_match_electctl(rules):
     """The years are past ones, on which the zone data of all runtimes agree."""
     rng, queries = random.Random(SEED), []

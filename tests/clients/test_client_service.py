@@ -52,6 +52,7 @@ def test_supervise_keeps_the_lease_after_the_work_returns_and_until_on_stop_retu
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_on_stop_follows_canceled_work_and_its_failure_does_not_end_the_election(rig):
     leader = rig.leader(mode="supervise", on_stop="fail")
     leader.query("stop_delay 100")

@@ -11,6 +11,7 @@ from scenario import ask
 WARNING = "renewal is slow; check the agent's log for a slow store"
 
 
+@pytest.mark.repetition(quick="python")
 def test_a_slow_checkpoint_write_has_no_copy(rig):
     """A copy could arrive after the next write, and replace its value. Other requests have one after 1 s."""
     leader = rig.leader(rig.proxy, rig.proxy)

@@ -24,6 +24,7 @@ def test_a_job_at_startup_waits_for_the_first_campaign_and_a_closed_election_is_
     candidate.logs(CLOSED)
 
 
+@pytest.mark.repetition(quick="python")
 def test_jobs_wait_for_a_silent_agent_only_at_startup(rig):
     rig.proxy.faults["POST"] = [hang] * 100
     candidate = rig.candidate(mode="idle")

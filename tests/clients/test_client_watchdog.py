@@ -63,6 +63,7 @@ def takes_steps_in_time(agent, start, seconds):
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_a_step_that_stops_in_the_grace_period_is_a_failure_and_one_within_its_limit_keeps_the_lease(bare_rig, start):
     assert any(takes_steps_in_time(bare_rig.new_agent().start(), start, seconds) for seconds in (1, 4, 16))
 
@@ -149,6 +150,7 @@ def test_the_watchdog_stays_armed_after_another_cancellation(start, language):
 
 
 @every_language
+@pytest.mark.repetition(quick="python")
 def test_local_and_constructed_leases_never_end_the_process(start):
     replica = start("a", "local://", grace=10)
     lead(replica)

@@ -161,6 +161,7 @@ def test_every_method_and_page_has_a_row():
 # Authentication
 
 @each_protocol
+@pytest.mark.repetition(quick="grpc")
 def test_authentication(site, protocol):
     site = site()
     token = site.callers.tokens["root"]
@@ -190,6 +191,7 @@ def test_only_probes_and_static_files_are_public(site):
 
 
 @each_protocol
+@pytest.mark.repetition(quick="grpc")
 def test_client_certificates(site, pki, protocol):  # noqa: F811
     site = site(TLS_CLIENT_CA=pki / "ca.crt", TLS_CLIENT_OPTIONAL="true", AUTH_BIND_CANDIDATE="true")
     site.agent.stop()
@@ -221,6 +223,7 @@ def test_head_of_an_event_stream_is_authorized_like_get(site):
 
 
 @one_protocol
+@pytest.mark.repetition
 def test_kind_and_election_patterns(site, protocol):
     site = site({patterns: f"admin {patterns}" for patterns in PATTERNS})
     for patterns, scopes in PATTERNS.items():
@@ -248,6 +251,7 @@ def test_one_rule_must_grant_the_whole_request(site, protocol):
 
 
 @pytest.mark.parametrize("protocol, bind", [("http1.1", True), ("grpc", True), ("http1.1", False)])
+@pytest.mark.repetition(quick="grpc")
 def test_bind_candidate(site, protocol, bind):
     site = site({"named": "candidate * as=own-*", "unnamed": "candidate *", "admin": "admin * as=own-*"}, AUTH_BIND_CANDIDATE=str(bind).lower())
     named = site.client(protocol, "named")

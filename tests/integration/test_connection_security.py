@@ -36,6 +36,7 @@ def connections(*arguments: str, **env: str) -> list[str]:
     return [f"{f['grade']}: {f['text'].split('connection is ')[1].split(';')[0]}" for f in findings if "encrypted" in f["text"]]
 
 
+@pytest.mark.repetition
 def test_provider_url_with_direct_tls(server: Postgres) -> None:
     store = server.url() + "?sslmode=verify-full&sslrootcert=system&sslnegotiation=direct"
     command = "run", "--store", store, "--wait", "60s", "job", "--", "true"

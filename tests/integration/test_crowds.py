@@ -102,6 +102,7 @@ def test_an_idle_connection_uses_at_most_13_kib(agent, crowd):
     assert (connect(1200) - before) / 1000 <= 13 * 1024
 
 
+@pytest.mark.repetition
 def test_who_reads_misses_nothing_when_hundreds_of_terms_end_at_once(agents, crowd, events, clock):  # noqa: F811
     agent = agents(EMBEDDED_PATH=":memory:").start()
     count, candidate, told = 500, "c" * 250, []
@@ -127,6 +128,7 @@ def test_who_reads_misses_nothing_when_hundreds_of_terms_end_at_once(agents, cro
 
 
 @many(10000)
+@pytest.mark.repetition
 def test_holders_of_an_agent_that_died_go_on_at_another_all_at_once(agents, servers, crowd, count):  # noqa: F811
     nodes = servers(3)
     # The whole burst is queued at once, and on a busy machine its last request waits for many seconds.

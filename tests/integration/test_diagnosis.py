@@ -125,6 +125,7 @@ def test_a_running_agent_restores_the_id_that_redis_lost(on, redis, prefix, cloc
     clock.wait_for(lambda: known in (redis.call("HGET", f"{prefix}/info/node", "id") or ""), "the ID to return")
 
 
+@pytest.mark.repetition
 def test_doctor_finds_a_store_that_the_agent_does_not_use(on, url, prefix):
     agent = on("agent", url)
     known, electctl = store_id(agent), Electctl(agent)
@@ -258,6 +259,7 @@ def test_a_hold_off_and_its_candidates_are_visible_everywhere(on, store, url, pr
         assert status == YES and re.search(r"blocked by +hold-off for ", out), out
 
 
+@pytest.mark.repetition
 def test_a_hold_off_that_only_a_long_term_causes_is_visible(on, store, url):
     agent = on("agent", url)
     assert campaign(agent, "other", "a", 1000)[1]["elected"]

@@ -130,6 +130,7 @@ def test_agents_that_are_none_not_ready_or_stand_by(agents, servers, clock):  # 
     assert "agent unreachable" in findings(Electctl(standing), host=address(node))[1][(address(node), "wrong")]
 
 
+@pytest.mark.repetition
 def test_it_waits_until_a_server_that_was_restarted_counts_again(agents, servers):  # noqa: F811
     nodes = servers(3)
     ctl = Electctl(*(agents(name, **on(nodes)).start() for name in ("a", "b")))

@@ -365,6 +365,7 @@ def test_a_low_descriptor_limit_leaves_no_process_behind(tmp_path, limit):
 
 
 @pytest.mark.parametrize("scheme", ["postgres", "redis"])
+@pytest.mark.repetition(quick="redis")
 def test_the_command_starts_and_ends_while_the_store_is_silent(start, scheme):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         assert start(f"--store={scheme}://127.0.0.1:{silent.getsockname()[1]}/0").finish() == 7

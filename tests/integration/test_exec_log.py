@@ -21,6 +21,7 @@ def take(command, elections, name):
 
 
 @pytest.mark.parametrize("store", ["postgres", "redis"])
+@pytest.mark.repetition(quick="redis")
 def test_agent_logs_its_own_leases_and_why_the_previous_one_ended(request, store, start, clock):  # noqa: F811
     url = postgres_for(request).url() if store == "postgres" else request.getfixturevalue("redis").url
     first, second = (start(f"--store={url}", "--log_format=json", env=clock.environment()) for _ in range(2))

@@ -13,7 +13,7 @@ from harness.agent import Agent
 from harness.clock import Clock
 from harness.postgres import Postgres
 from harness.redis import Server
-from harness.redis_setup import PATIENT, all_count, make_cluster, managed, on, ready_at_last, servers  # noqa: F401
+from harness.redis_setup import PATIENT, all_count, make_cluster, managed, on, is_in_quorum, servers  # noqa: F401
 from harness.replicated import Sentinel, sentinel_url
 from harness.rest_calls import campaign, leader_of, resign, says
 
@@ -105,9 +105,9 @@ def test_a_server_that_denies_eval_does_not_rejoin_the_quorum(clock: Clock, agen
     nodes[0].call("CLIENT", "KILL", "TYPE", "normal")
     clock.wait_for(lambda: says(agent, "node rejects commands", "NOPERM"), "the warning")
     clock.advance(3)
-    assert not ready_at_last(agent, nodes[0])
+    assert not is_in_quorum(agent, nodes[0])
     nodes[0].call("ACL", "SETUSER", "default", "+eval")
-    clock.wait_for(lambda: ready_at_last(agent, nodes[0]), "the node to rejoin")
+    clock.wait_for(lambda: is_in_quorum(agent, nodes[0]), "the node to rejoin")
 
 
 def test_redis_records_a_waiting_candidate_once_in_ten_seconds(clock: Clock, agents: Any, servers: Any) -> None:  # noqa: F811

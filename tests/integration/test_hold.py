@@ -24,6 +24,7 @@ def test_who_leaves_before_it_was_told_anything_leaves_well(agents, servers):  #
     assert (holder.stream.code(), holder.told) == (grpc.StatusCode.OK, [])
 
 
+@pytest.mark.repetition(quick="embedded")
 def test_the_second_shell_leads_when_the_first_is_interrupted(pair):  # noqa: F811
     here, there = pair
     with Shell(here, "a", duration(15000, 9000)) as first:

@@ -97,6 +97,7 @@ def printed(command, text, wait=wait_for):
     command.wait_for(lambda: text in command.output, repr(text), 60, wait)
 
 
+@pytest.mark.repetition
 def test_commands_reach_a_replica_at_another_agent(site):
     for target in site.targets:
         check_commands(site, target, target[0].lstrip("-"))
@@ -236,6 +237,7 @@ def test_cancel_stores_the_pause_and_leaves_no_vacancy_before_the_old_deadline(s
 
 
 @pytest.mark.parametrize("runner", [0, -1], ids=["host", "store"])
+@pytest.mark.repetition(quick="redis-host")
 def test_cancel_stops_a_command_and_no_other_host_retries_it(site, runner):
     def run(name, *words):
         return site.start("run", name, NOON, "-v", *words, target=site.targets[runner])

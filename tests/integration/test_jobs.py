@@ -154,6 +154,7 @@ def test_waiter_gives_up_while_the_lease_is_held(job, store):  # noqa: F811
     assert run_once(store, "other", "--wait=0", "--", "echo", "ran") == (0, "ran\n")
 
 
+@pytest.mark.repetition
 def test_unavailable_store_has_its_own_status_and_a_complete_reason(clock):
     ports = [free_port() for _ in range(5)]
     for target in (("--store", ",".join(f"redis://127.0.0.1:{port}" for port in ports)), ("--host", f"127.0.0.1:{ports[-1]}")):

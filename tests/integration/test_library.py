@@ -34,6 +34,7 @@ def test_a_stopped_process_is_no_leader_when_it_comes_back(servers, node, clock)
 
 
 @redis_fault
+@pytest.mark.repetition
 def test_a_minority_of_servers_may_vanish_and_return_empty(servers, node, clock):
     nodes, a, b = pair(servers, node, 3, ttl=TTL)
     nodes[0].kill()
@@ -47,6 +48,7 @@ def test_a_minority_of_servers_may_vanish_and_return_empty(servers, node, clock)
     assert a.leads() and a.find("over") is None and b.find("start") is None
 
 
+@pytest.mark.repetition(quick="directly")
 def test_a_server_that_restarts_empty_is_used_again(servers, node, clock):
     one = servers(1)
     a = node(one, "a", ttl=TTL)

@@ -154,6 +154,7 @@ def guarded(agent, tmp_path):
     nginx.stop()
 
 
+@pytest.mark.repetition
 def test_it_leads_over_tls_with_a_token(guarded, node):
     url, pki = guarded
     a = node(url, "a", ca=pki / "ca.crt", host="agent.test", token="s3cret")

@@ -83,6 +83,7 @@ def test_the_manual_shows_the_minimal_example_and_it_is_short():
     assert len(re.findall(r"[;{](?= *$)", re.sub(r"#.*", "", body), re.M)) <= 27
 
 
+@pytest.mark.repetition
 def test_of_a_pair_the_better_one_leads_while_it_lives(redis, start, clock):
     spare = start("priority", "spare", 2, redis.url)
     tokens = [int(spare.says(LEADING)[1])]

@@ -138,6 +138,7 @@ def test_a_slow_on_stop_delays_the_successor_by_a_second(election, gate):
 
 
 @any_strategy
+@pytest.mark.repetition(quick="default")
 def test_an_outage_in_the_steady_state_stops_the_leader_after_max_drift_and_a_leader_returns(election, clock):
     def starting():
         return [one for one in (a, b) if one.find("start", after[one])]

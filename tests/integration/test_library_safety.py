@@ -44,6 +44,7 @@ def test_a_leader_whose_program_does_not_dispatch_leads_no_more_at_its_deadline(
 
 
 @pytest.mark.parametrize("setting", ["back", "tenure"])
+@pytest.mark.repetition(quick="directly")
 def test_a_leader_hands_over_no_sooner_than_it_was_told(servers, node, clock, setting):
     nodes = servers(1)
     wait_ms = 10000

@@ -45,6 +45,7 @@ def test_it_leads_over_tls_with_user_and_database(node, secure, pki, clock):
     ({"cert": None, "key": None}, ["TLS", "certificate"]),
     ({"cert": "stranger.crt", "key": "stranger.key"}, ["TLS"]),
 ], ids=["another CA", "another name", "no name of the certificate", "no client certificate", "a stranger's certificate"])
+@pytest.mark.repetition(quick="another CA")
 def test_who_is_not_trusted_is_told_and_nobody_leads(node, secure, pki, change, words):
     [server] = secure(1)
     paths = {name: pki / value if value and name != "host" else value for name, value in change.items()}
@@ -65,6 +66,7 @@ def test_files_that_are_of_no_use_are_refused(node, pki, change, word):
 
 @directly
 @pytest.mark.parametrize("mode", ["sharding", "cluster"])
+@pytest.mark.repetition
 def test_groups_and_clusters_are_led_on_and_handed_over_by_priority(servers, node, clock, mode):
     if mode == "cluster":
         urls, number = make_cluster(servers)[1].url, 2

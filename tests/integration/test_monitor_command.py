@@ -95,6 +95,7 @@ def test_the_monitor_learns_a_store_id_that_is_written_after_it_has_connected(ag
     clock.wait_for(lambda: monitor.metric("election_agent_store_info"), "the store ID", 10)
 
 
+@pytest.mark.repetition
 def test_a_failure_counts_although_the_only_other_replica_already_leads(agents, clock, request):
     url = postgres_for(request).url()
     agent = agents(DRIVER=None, STORE=url).start()
@@ -157,7 +158,7 @@ def test_the_recipe_works_without_root(agents, request, tmp_path):
     (tmp_path / "prometheus.yml").write_text(re.search(r"```yaml\n(.*?)```", MANUAL, re.S)[1].replace("9780", str(monitor.http_port)))
     prometheus.run("prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data", f"--web.listen-address=127.0.0.1:{prometheus.http_port}",
                    cwd=tmp_path)
-    prometheus.wait_for(lambda: "Server is ready" in prometheus.output, "Prometheus", 30)
+    prometheus.wait_for(lambda: prometheus.ready("/-/ready"), "Prometheus", 30)
     wait_for(slowly(lambda: prometheus.json("GET", "/api/v1/query?query=election_agent_has_leader==1")[1]["data"]["result"]), "a scrape", 60)
     assert "ElectionRequiredLeaderMissing" in prometheus.http("GET", "/api/v1/rules")[2]
     assert monitor.http("GET", "/")[0] == 200 and warnings(monitor) == []

@@ -210,6 +210,7 @@ def test_failed_leases_of_a_required_election_count_for_15_minutes(agents, clock
     assert [failures_after(minutes * 60) for minutes in (5, 8, 2, 5)] == [2, 2, 1, 0]
 
 
+@pytest.mark.repetition
 def test_a_leader_that_stops_renewing_in_a_hold_off_is_missing(agents, request, clock):
     server = postgres_for(request)
     agent = agents(DRIVER=None, STORE=server.url(), STORE_HOLDOFF="5m", METRIC_REQUIRED_ELECTIONS="job").start()

@@ -10,7 +10,7 @@ import time
 import pytest
 from harness.agent import wait_for
 from harness.older_agent import OlderAgent
-from test_redis import campaign, extend, leader_of, make_cluster, on, ready_at_last, says, servers  # noqa: F401
+from test_redis import campaign, extend, leader_of, make_cluster, on, is_in_quorum, says, servers  # noqa: F401
 
 CHANGES = int(os.environ.get("EA_TEST_CHANGES", 150))
 TERM = 2000
@@ -203,6 +203,7 @@ def test_a_deployment_keeps_its_keys_and_shards(agents, servers, mode):  # noqa:
         assert not any(node.call("KEYS", "ela/lease/default/job*") for node in nodes)
 
 
+@pytest.mark.repetition
 def test_agents_that_start_together_beside_another_agree_and_keep_the_layout(agents, servers, clock):  # noqa: F811
     """Though the other agent is gone one day, and each server loses its memory once."""
     nodes = servers(3)
@@ -216,11 +217,11 @@ def test_agents_that_start_together_beside_another_agree_and_keep_the_layout(age
     older.close()
     for i, node in enumerate(nodes):
         node.kill()
-        clock.wait_for(lambda node=node: says(crowd[1], "the quorum", f":{node.port}"), "the loss to be noticed")
+        clock.wait_for(lambda node=node: not any(is_in_quorum(agent, node) for agent in crowd), "the loss to be noticed")
         node.start()
-        clock.wait_for(lambda node=node: all(ready_at_last(agent, node) for agent in crowd), "the empty server to count again")
+        clock.wait_for(lambda node=node: all(is_in_quorum(agent, node) for agent in crowd), "the empty server to count again")
         late = agents(f"late-{i}", **on(nodes)).start()
-        clock.wait_for(lambda node=node: ready_at_last(late, node), "the new agent to count it, too")
+        clock.wait_for(lambda node=node: is_in_quorum(late, node), "the new agent to count it, too")
         assert campaign(late, f"job-{i}", "new", 30000)[1]["elected"]
         clock.wait_for(lambda node=node, i=i: node.call("EXISTS", f"ela/fence/default/job-{i}"), "the last server")
         assert [node.call("EXISTS", f"ela/job-{i}") for node in nodes] == [0, 0, 0]

@@ -89,6 +89,7 @@ def test_doctor_skips_the_test_election_for_a_limited_token(agents, tmp_path):
         assert code == NO and "HTTP 401" in out, out
 
 
+@pytest.mark.repetition(quick="embedded")
 def test_groups_are_listed_without_an_argument(pair):
     electctl = Electctl(pair[1])
     assert electctl.json("elect", "shards") == (YES, {"groups": []})
@@ -137,6 +138,7 @@ def test_shard_count_is_not_described_as_a_duration(agent):
 
 
 @pytest.mark.parametrize("ending", ["handover", "resignation"])
+@pytest.mark.repetition(quick="embedded")
 def test_handover_back_ignores_the_name_of_an_earlier_leadership(pair, ending):
     """The client libraries campaign with a new suffix after each leadership."""
     agent, electctl = pair[0], Electctl(pair[0])

@@ -169,6 +169,7 @@ def client_hello(context):
 
 
 @pytest.mark.parametrize("mutual", [False, True], ids=["tls", "mutual-tls"])
+@pytest.mark.repetition(quick="mutual")
 def test_abandoned_handshakes_are_skipped_and_reported(secure, pki, mutual):  # noqa: F811
     agent = secure(TLS_CLIENT_CA=pki / "ca.crt" if mutual else None).start()
     hello = client_hello(agent.context("worker"))

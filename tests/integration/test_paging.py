@@ -37,6 +37,7 @@ def agent(agents):
     return agents(EMBEDDED_PATH=":memory:", THREADS=2).start()
 
 
+@pytest.mark.repetition
 def test_jobs_of_several_kinds(agent, clock):
     jobs = numbered("first/z{}", 300) + numbered("second/a{}", 300)  # the order of the names alone would be wrong
     elect_all(agent, jobs)
@@ -63,6 +64,7 @@ def test_a_group_behind_other_elections(agent):
     assert code == YES and [(member["name"], member["shards"]) for member in group["members"]] == [("ann", [0]), ("bob", [1])]
 
 
+@pytest.mark.repetition
 def test_a_new_agent_finds_all_leaders_and_jobs_on_redis(agents, redis, clock):
     add_unrelated_keys(redis)
     jobs = numbered("default/e{}", REDIS_ROWS)

@@ -134,6 +134,7 @@ def test_promotion_of_a_standby_that_missed_a_grant(primary, on, prefix, clock):
             assert_holdoff(agents, token)
 
 
+@pytest.mark.repetition
 def test_switchover_and_back_while_the_former_primary_is_a_standby(on):  # noqa: F811
     """No step waits for a lease to expire, and advancing a clock while the servers start would only add reconnection attempts."""
     settings = {"log_statement": "all", "wal_retrieve_retry_interval": "50ms"}
@@ -203,6 +204,7 @@ def test_server_clock_steps_do_not_affect_running_agents(on, clock):  # noqa: F8
 
 @pytest.mark.parametrize("loss", ["crash", pytest.param("restore", marks=pytest.mark.thorough)])
 @pytest.mark.parametrize("rival_agent", ["settled", "new"])
+@pytest.mark.repetition(quick="settled")
 def test_the_holdoff_alone_protects_a_lost_grant(primary, on, prefix, clock, loss, rival_agent):  # noqa: F811
     """The leader's agent is gone, so nothing restores the lease. The rival's agent has never seen it."""
     hers, his = on(primary.url()).start(), on(primary.url()).start()

@@ -34,6 +34,7 @@ def state(agent):
     return agent.json("GET", "/status")[1]["state"]
 
 
+@pytest.mark.repetition
 def test_an_idle_agent_receives_little(clock, meter, on):  # noqa: F811
     on(url_of(meter)).start()
     clock.advance(2)
@@ -64,13 +65,14 @@ def test_an_idle_agent_notices_changes_without_notifications(clock, primary, on,
         after_idling(lambda: primary.sql(f"DELETE FROM {prefix}_epoch"), lambda: says(idle, "may have lost commits"), "the new epoch")
 
 
+@pytest.mark.repetition
 def test_the_standby_state_is_read_again_after_an_outage(clock, primary, on, prefix):  # noqa: F811
     """With a logged epoch table, a reconnection reloads only the elections."""
     host = Endpoint(primary)
     try:
         writer = on(primary.url()).start()
         primary.sql(f"ALTER TABLE {prefix}_epoch SET LOGGED")
-        clock.wait_for(lambda: says(writer, "may have lost commits"), "the new epoch")
+        clock.wait_for(lambda: writer.metric("election_agent_store_epoch_changes_total"), "the new epoch")
         agent = on(url_of(host)).start()
         host.target = None
         host.disconnect(*host.sockets)

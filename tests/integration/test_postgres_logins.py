@@ -72,6 +72,7 @@ class RejectingPooler(Endpoint):
     ("XX000", "password authentication failed for user app", 78),
     ("XX000", "Tenant or user not found", 78),
     ("0A000", "unimplemented: this syntax", 78)])
+@pytest.mark.repetition(quick="55000")
 def test_only_a_recognized_error_is_permanent(postgres, prefix, request, sqlstate, message, status):  # noqa: F811
     pooler = RejectingPooler(postgres, sqlstate, message, 1000 if status else 3)
     request.addfinalizer(pooler.stop)
@@ -97,6 +98,7 @@ def assert_few_rejections(clock, server, seconds):
     assert max(count - counts[max(0, i - 30)] for i, count in enumerate(counts)) < 10, counts
 
 
+@pytest.mark.repetition
 def test_a_rejected_password_is_rarely_sent_and_a_changed_file_is_tried_immediately(primary, on, clock, tmp_path):  # noqa: F811
     def write(password):
         (tmp_path / "new").write_text(f"127.0.0.1:{primary.port}:app:app:{password}\n")
@@ -139,7 +141,7 @@ def test_a_host_that_rejects_the_password_does_not_block_another(primary, on, cl
         agent = on(url_of(other, host)).spawn()
         clock.wait_for(lambda: rejections(other) == 7, "all retries", 150, step=1)
         host.target = primary
-        clock.wait_for(lambda: says(agent, "connected to PostgreSQL"), "the second host", 2)
+        clock.wait_for(agent.ready, "the second host", 2)
 
 
 @pytest.mark.thorough

@@ -106,6 +106,7 @@ def test_repeated_calls_of_a_waiting_candidate_wake_no_agent(site):
     assert listener.messages() == routine
 
 
+@pytest.mark.repetition
 def test_a_candidate_that_cannot_preempt_a_hold_stream_becomes_quiet(site):
     one, two, listener = site
     leader = Holder(one, "leader", TERM, priority=1)
@@ -120,6 +121,7 @@ def test_a_candidate_that_cannot_preempt_a_hold_stream_becomes_quiet(site):
 
 
 @pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.repetition
 def test_a_quiet_candidate_preempts_a_leader_whose_priority_gets_worse(site, restarts):
     one, two, listener = site
     assert campaign(one, "job", "leader", TERM)[1]["elected"]
@@ -160,6 +162,7 @@ def test_a_new_candidate_and_a_disconnection_wake_all_agents(site):
     listener.expect(("gone", "old", True))
 
 
+@pytest.mark.repetition
 def test_a_routine_announcement_still_preempts_the_leader(site):
     one, two, listener = site
     leader = Holder(one, "leader", TERM, priority=5)

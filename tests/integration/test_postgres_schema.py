@@ -36,6 +36,7 @@ def old_agent(make, url, key_prefix):
 
 
 @pytest.mark.parametrize("query, options", [("?schema=election", ()), ("?schema=public", OWN)], ids=["url", "key prefix"])
+@pytest.mark.repetition(quick="url")
 def test_the_schema_is_created_and_public_stays_empty(postgres, database, query, options):  # noqa: F811
     url = postgres.url(database)
     assert electctl("elect", "leader", "backup", "--store", url + query, *options).returncode == 1
@@ -86,6 +87,7 @@ def test_simultaneous_first_starts_with_different_schemas_create_one_store(postg
     assert len(schemas(postgres, database)) == 1
 
 
+@pytest.mark.repetition
 def test_a_typo_or_another_schema_creates_no_second_store(postgres, database):  # noqa: F811
     url = postgres.url(database)
     fails_with(url, "create the schema", options=["--key-prefix", "elections.ela"])
@@ -98,6 +100,7 @@ def test_a_typo_or_another_schema_creates_no_second_store(postgres, database):  
 
 
 @pytest.mark.parametrize("existing, query, key_prefix", [("election.ela", "", "election.eal"), ("public.ela", "?schema=shop", "ela")], ids=["prefix", "schema"])
+@pytest.mark.repetition(quick="prefix")
 def test_the_creation_of_a_second_store_is_reported(postgres, database, existing, query, key_prefix):  # noqa: F811
     def warnings(query, key_prefix):
         done = electctl("run", "--store", postgres.url(database) + query, "--key-prefix", key_prefix, "backup", "--", "true")
@@ -113,6 +116,7 @@ def test_the_creation_of_a_second_store_is_reported(postgres, database, existing
 @pytest.mark.parametrize("schema, other, advice", [
     ("election", [], "add the key prefix election.ela"), ("election", ["public.ela"], "add the key prefix election.ela"),
     ("public", ["election.ela"], "move them")], ids=["no prefix", "public", "election"])
+@pytest.mark.repetition(quick="election")
 def test_the_script_creates_no_second_store(postgres, database, schema, other, advice):  # noqa: F811
     """psql continues after an error, unless ON_ERROR_STOP is set."""
     def psql(*key_prefix):
@@ -151,6 +155,7 @@ def test_a_role_that_may_not_create_the_schema(postgres, database):  # noqa: F81
 
 
 @pytest.mark.parametrize("statements", ["error", pytest.param("manual", marks=pytest.mark.thorough)])
+@pytest.mark.repetition
 def test_tables_are_moved_under_a_running_leader(postgres, database, on, statements):  # noqa: F811
     url = postgres.url(database)
     creator = on(url + "?schema=public", KEY_PREFIX=None).start()
@@ -187,6 +192,7 @@ def is_notified(server, name, sender, channel):
         listener.kill()
 
 
+@pytest.mark.repetition
 def test_processes_that_select_the_tables_differently_share_their_channels(postgres, database, on):  # noqa: F811
     """Release 0.2 uses the channel that is named after its key prefix."""
     url, channels = postgres.url(database), ['LISTEN "election.ela_changes"', 'LISTEN "ela_changes"']

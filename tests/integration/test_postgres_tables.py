@@ -49,6 +49,7 @@ def test_tables_are_found_in_any_schema(postgres, database):  # noqa: F811
     assert schemas(postgres, database) == ["o'dd", '"$R', "staging"]
 
 
+@pytest.mark.repetition
 def test_commands_that_only_read_create_nothing(postgres, database):  # noqa: F811
     url = postgres.url(database)
     for command in ("leader", "info"):

@@ -81,6 +81,7 @@ def test_short_renewals_keep_a_lease_until_they_stop(clock, primary, on, tap, po
         assert int(campaign(reader, "job", "b", TERM)[1]["token"]) > int(token)
 
 
+@pytest.mark.repetition
 def test_a_renewal_of_a_write_that_was_missed_is_read_in_full(clock, primary, on, prefix):  # noqa: F811
     writer, reader = on(primary.url()).start(), on(primary.url()).start()
     assert campaign(writer, "job", "a", LONG, metadata="first")[1]["elected"]
@@ -94,6 +95,7 @@ def test_a_renewal_of_a_write_that_was_missed_is_read_in_full(clock, primary, on
         clock.wait_for(lambda: listed(reader) == [("a", metadata)], "the new metadata", 2)
 
 
+@pytest.mark.repetition
 def test_an_agent_whose_notifications_are_dropped_keeps_polling(clock, primary, on, tap):  # noqa: F811
     wire = tap(primary, drops_notifications=True)
     writer, reader = on(primary.url()).start(), on(wire.url).start()
@@ -108,6 +110,7 @@ def test_an_agent_whose_notifications_are_dropped_keeps_polling(clock, primary, 
         clock.wait_for(lambda: not listed(reader), "the resignation", 1.5)
 
 
+@pytest.mark.repetition
 def test_the_standby_state_and_a_read_only_store_use_notifications(primary, on, tap):  # noqa: F811
     wires = tap(primary), tap(primary)
     writer, agent, monitor = on(primary.url()).start(), on(wires[0].url).start(), on(wires[1].url).as_monitor().start()
@@ -118,6 +121,7 @@ def test_the_standby_state_and_a_read_only_store_use_notifications(primary, on, 
     wait_for(lambda: state(agent) == "standby" and monitor.metric("election_agent_elections") == 1, "the changes")
 
 
+@pytest.mark.repetition
 def test_a_monitor_is_notified_of_a_new_store_id(primary, on, prefix, tap):  # noqa: F811
     has_id = f"SELECT count(*) FROM {prefix}_records WHERE key = 'store/id'"
     writer, wire = on(primary.url()).start(), tap(primary)
@@ -129,6 +133,7 @@ def test_a_monitor_is_notified_of_a_new_store_id(primary, on, prefix, tap):  # n
     wait_for(lambda: any(message.startswith(b"A") and b"store/id" in message for message in wire.received), "the notification")
 
 
+@pytest.mark.repetition
 def test_a_repeated_wait_starts_from_the_cache_and_ends_with_a_read(clock, primary, on, tap):  # noqa: F811
     def reads(**fields):
         wire.sent.clear()

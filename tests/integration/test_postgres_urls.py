@@ -39,6 +39,7 @@ def fails_with(store, *words, options=(), status=78):
 
 
 @pytest.mark.parametrize("form", FORMS)
+@pytest.mark.repetition(quick="jdbc")
 def test_connection_strings_of_other_drivers(postgres, on, prefix, form):  # noqa: F811
     store = FORMS[form].format(password=PASSWORD, port=postgres.port)
     agent = on(store).start()
@@ -170,6 +171,7 @@ def test_system_cas_replace_no_configured_ca(tls, tmp_path):
     assert "verify failed" in error("sslmode=verify-full")
 
 
+@pytest.mark.repetition
 def test_tls_settings_of_other_drivers(tls, postgres, tmp_path):  # noqa: F811
     for query, env in [("", {"PGSSLMODE": "no-verify"}), ("?sslmode=no-verify", {}), ("?useSSL=true", {}), (f"?sslcert={tls.directory}/ca.crt", {})]:
         assert run_job(tls.url() + query, tmp_path, **env).returncode == 0
@@ -178,6 +180,7 @@ def test_tls_settings_of_other_drivers(tls, postgres, tmp_path):  # noqa: F811
     assert "verify failed" in run_job(tls.url() + "?useSSL=true", tmp_path, PGSSLMODE="verify-full", SSL_CERT_FILE=tls.directory / "other-ca.crt").stderr
 
 
+@pytest.mark.repetition
 def test_home_directory_of_another_user(tls, tmp_path):
     program = shutil.copy(BUILD / "electctl", tls.directory)  # the build directory may be private
     (tmp_path / "home").mkdir(mode=0)

@@ -66,6 +66,7 @@ def test_it_finds_a_unix_socket_and_reads_the_file_and_flags(agents, here):
     assert probe(agent, f"--bind=unix:{here}/agent", EA_CONFIG_FILE="agent.yaml") is True
 
 
+@pytest.mark.repetition
 def test_it_uses_tls_on_a_unix_socket(agents, certs, here):
     agent = agents(BIND=f"unix:{here}/agent", TLS_CERT=certs / "server.crt", TLS_KEY=certs / "server.key")
     agent.spawn()
@@ -78,6 +79,7 @@ def test_it_uses_tls_on_a_unix_socket(agents, certs, here):
     ({"TLS_CLIENT_CA": "ca.crt"}, True), ({"TLS_CLIENT_CA": "other-ca.crt"}, False),
     ({"TLS_CLIENT_CA": "other-ca.crt", "ADMIN_PORT": "free"}, True), ({"ADMIN_TLS": "false", "ADMIN_PORT": "free"}, True)],
     ids=lambda value: "-".join(value) if isinstance(value, dict) else "")
+@pytest.mark.repetition(quick="ADMIN_PORT")
 def test_it_speaks_tls_where_the_agent_does(agents, certs, settings, ready):
     files = {name: certs / value if value.endswith(".crt") else free_port() if value == "free" else value for name, value in settings.items()}
     agent = agents(TLS_CERT=certs / "server.crt", TLS_KEY=certs / "server.key", **files)

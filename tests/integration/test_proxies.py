@@ -60,6 +60,7 @@ def campaign(election, candidate="a", **more):
     return pb.CampaignRequest(election=election, candidate=candidate, term=60000, **more)
 
 
+@pytest.mark.repetition(quick="nginx")
 def test_grpcio(proxy):
     with grpc.insecure_channel(proxy.grpc_target, [("grpc.enable_retries", 0)]) as channel:
         election = pb_grpc.ElectionStub(channel)
@@ -149,6 +150,7 @@ def test_a_held_stream_does_not_start_immediately(agents):
             assert time.monotonic() - began > 0.009
 
 
+@pytest.mark.repetition(quick="nginx")
 def test_odd_names_arrive_as_they_are(proxy):
     for name in ODD:
         path = "/election/odd/" + requests.utils.quote(name, safe="")
@@ -157,6 +159,7 @@ def test_odd_names_arrive_as_they_are(proxy):
     assert [leader["election"] for leader in listed] == sorted(ODD, key=str.encode)
 
 
+@pytest.mark.repetition(quick="nginx")
 def test_a_slow_request_is_waited_for_and_a_large_one_refused_with_the_reason(proxy):
     body = b'{"candidate":"s","term":60000}'
     with socket.create_connection(("127.0.0.1", proxy.http_port), 60) as s:

@@ -8,11 +8,12 @@ import pytest
 
 from harness.agent import SLOW, wait_for
 from harness.rest_calls import campaign, extend, leader_of, names_of, resign, says, walk_through
-from harness.redis_setup import ACL, PATIENT, all_count, allow, lead_everywhere, make_cluster, on, ready_at_last, servers  # noqa: F401
+from harness.redis_setup import ACL, PATIENT, all_count, allow, lead_everywhere, make_cluster, on, is_in_quorum, servers  # noqa: F401
 
 # --- every mode ---
 
 @pytest.mark.parametrize("count, threads", [(1, 1), (3, 3), (5, 1)])
+@pytest.mark.repetition(quick="3-3")
 def test_an_election_lives_on_1_3_and_5_nodes(agents, servers, count, threads):
     agent = agents(**on(servers(count), THREADS=threads)).start()
     for i in range(threads):
@@ -177,6 +178,7 @@ def changes(agent, kind="default"):
 
 
 @pytest.mark.parametrize("mode", ["single", pytest.param("sharding", marks=pytest.mark.thorough), "cluster"])
+@pytest.mark.repetition(quick="single")
 def test_who_watches_learns_what_others_do_and_when_tenures_expire(agents, servers, mode, clock):
     if mode == "cluster":
         nodes = [make_cluster(servers)[0].url]
@@ -274,7 +276,7 @@ def test_a_paused_node_is_dropped_and_comes_back(agents, servers, clock):
         assert status == 200 and won["elected"], f"{won}\n{agent.output}"
     clock.wait_for(lambda: says(agent, str(nodes[2].port), "no response for"), "the silent node to be dropped", 10)
     nodes[2].go_on()
-    clock.wait_for(lambda: ready_at_last(agent, nodes[2]), "its return")
+    clock.wait_for(lambda: is_in_quorum(agent, nodes[2]), "its return")
     wait_for(lambda: nodes[2].call("CLIENT", "LIST").count("name=election-agent") <= 2, "the old connection to be closed")
 
 
@@ -357,7 +359,7 @@ def test_a_right_that_keeps_a_fresh_deployment_from_its_start_is_named_with_node
     assert not says(agent, "node is ready"), "who upgrades servers waits for that word"
     node.call("ACL", "SETUSER", "ela", f"+{right}")
     clock.wait_for(agent.ready, "the agent to be ready")
-    wait_for(lambda: ready_at_last(agent, node), "the log to say so")
+    wait_for(lambda: says(agent, "node is ready", f"127.0.0.1:{node.port}"), "the log line")
     walk_through(agent)
 
 
@@ -499,6 +501,7 @@ def listed(agent):
 
 
 @pytest.mark.parametrize("mode", ["single", "cluster"])
+@pytest.mark.repetition(quick="single")
 def test_a_list_has_what_any_agent_granted_before_it_was_asked_for(agents, servers, mode, clock):
     nodes = servers(3) if mode == "single" else make_cluster(servers)[:1]
     here, there = (agents(name, **on(nodes, REDIS_MODE=mode, **PATIENT)).start() for name in ("here", "there"))

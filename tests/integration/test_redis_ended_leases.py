@@ -65,6 +65,7 @@ def has_rejoined(node):
 
 @pytest.mark.parametrize("losses", [(restart_one_from_an_old_snapshot, flush_two), (restart_all_with_their_data, restart_one_from_an_old_snapshot)],
                          ids=["snapshot, then flush", "restart, then snapshot"])
+@pytest.mark.repetition(quick="then flush")
 def test_an_ended_lease_stays_ended_through_two_recoveries(agents, servers, clock, losses):  # noqa: F811
     """Another agent ends the leases, so the one that granted them still remembers them."""
     nodes = servers(3)

@@ -57,6 +57,7 @@ def doctor(url):
     return code, " ".join((out + err).split())
 
 
+@pytest.mark.repetition
 def test_elections_resume_when_the_endpoint_follows_each_failover_late(agents, pair, managed, clock):
     primary, replica, _ = pair
     endpoint = managed(Endpoint(primary))

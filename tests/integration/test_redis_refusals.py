@@ -28,7 +28,10 @@ def replies(nodes, *texts):
 def test_an_error_and_a_rate_limited_warning_report_each_reply(agents, servers, clock):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes, REDIS_OPERATION_TIMEOUT="3s")).start()
-    lead_everywhere(agent, nodes, "job", "alice", TERM)
+    # A request for the metrics would start periodic reads, whose failures would be among the warnings.
+    wait_for(lambda: all(says(agent, "node is ready", f"127.0.0.1:{node.port}") for node in nodes), "every node")
+    assert campaign(agent, "job", "alice", TERM)[1]["elected"]
+    wait_for(lambda: all(node.call("GET", "ela/tenure/default/job") for node in nodes), "the lease on every node")
     assert campaign(agent, "job", "bob")[1]["leader"] == "alice" and extend(agent, "job", "bob")[0] == 409
     nodes[2].kill()
     wait_for(lambda: says(agent, "excluded from the quorum", f":{nodes[2].port}"), "the outage")
@@ -61,6 +64,7 @@ def test_an_error_and_a_rate_limited_warning_report_each_reply(agents, servers, 
     (lambda agent: resign(agent, "job", "alice"), "released the lease"),
     (lambda agent: agent.json("PUT", "/election/job", {"leader": "bob", "term": TERM}), "accepted"),
 ], ids=["campaign", "renewal", "read", "resignation", "handover"])
+@pytest.mark.repetition(quick="campaign")
 def test_a_timeout_reports_the_silent_servers(agents, servers, clock, request_, done):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes, REDIS_OPERATION_TIMEOUT="3s")).start()

@@ -79,6 +79,7 @@ def settled_pair(agents, servers, clock, loss):
 
 # A new process cannot tell an empty server from a new deployment; see "Split brain" in docs/stores/redis-hosted.md.
 @pytest.mark.parametrize("loss, rival_agent", [*((loss, "settled") for loss in LOSSES), (evict, "new"), (restart_from_snapshot, "new")])
+@pytest.mark.repetition(quick="settled")
 def test_the_holdoff_alone_protects_a_lost_lease(agents, servers, clock, loss, rival_agent):
     """The leader's agent is gone, so nothing restores the lease."""
     node, hers, his = settled_pair(agents, servers, clock, loss)
@@ -95,6 +96,7 @@ def test_the_holdoff_alone_protects_a_lost_lease(agents, servers, clock, loss, r
 
 # The test above shows that each loss is detected. The lease is then restored either on the same connection or on a new one.
 @pytest.mark.parametrize("loss", [flush, restart_from_snapshot])
+@pytest.mark.repetition(quick="flush")
 def test_the_restored_lease_alone_protects_its_leader_after_the_holdoff(agents, servers, clock, loss):
     node, hers, his = settled_pair(agents, servers, clock, loss)
     lease = Lease(clock, hers)

@@ -6,7 +6,8 @@ import pytest
 from harness import certificates
 from harness.agent import wait_for
 from harness.redis import Server
-from test_redis import campaign, leader_of, on, ready_at_last, says
+from harness.redis_setup import has_node_state
+from test_redis import campaign, leader_of, on, says
 
 
 @pytest.fixture(scope="session")
@@ -91,6 +92,7 @@ def test_a_plain_server_and_a_plain_url_are_told_apart(agents, secure, pki, cloc
     assert not tls.ready()
 
 
+@pytest.mark.repetition
 def test_a_majority_over_tls_serves_while_one_node_shows_a_wrong_certificate_and_takes_it_back_when_mended(agents, secure, pki, clock):
     nodes = secure(3)
     right = nodes[2].client()
@@ -100,8 +102,7 @@ def test_a_majority_over_tls_serves_while_one_node_shows_a_wrong_certificate_and
     assert campaign(agent, "job", "a", 60000)[1]["elected"]
     right.call("CONFIG", "SET", "tls-cert-file", str(pki / "server.crt"))
     right.close()
-    clock.wait_for(lambda: any(str(nodes[2].tls_port) in line and "recovering" in line for line in list(agent.log)) or
-             ready_at_last(agent, type("Node", (), {"port": nodes[2].tls_port})), "the node to be looked at")
+    clock.wait_for(lambda: any(has_node_state(agent, nodes[2].tls_port, state) for state in ("recovering", "up")), "a connection to the node")
 
 
 @pytest.mark.parametrize("change, words", [

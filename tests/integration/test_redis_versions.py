@@ -7,7 +7,7 @@ from harness import servers as installed
 from harness.agent import wait_for
 from harness.election import Node
 from harness.redis import Server
-from test_redis import ACL, all_count, allow, campaign, extend, lead_everywhere, make_cluster, names_of, on, ready_at_last, says, walk_through
+from test_redis import ACL, all_count, allow, campaign, extend, lead_everywhere, make_cluster, names_of, on, is_in_quorum, says, walk_through
 from test_redis_cluster import Leader, agreed_owner, on_clusters, slot_of
 
 pytestmark = pytest.mark.thorough
@@ -84,15 +84,15 @@ def test_servers_are_upgraded_with_their_data_while_leaders_lead(agents, version
             return True
 
         for node in nodes:
-            before = [len(agent.log) for agent in two]
             node.shut_down()
+            wait_for(lambda: not any(is_in_quorum(agent, node) for agent in two), "both agents to notice the shutdown")
             all_lead()
             node.program = program
             node.start()
             wait_for(lambda: "\r\nloading:0" in node.call("INFO", "persistence"), "its data")
             assert f"executable:{program}" in node.call("INFO", "server")
             assert node.call("GET", "ela/tenure/default/e0"), "its data"
-            clock.wait_for(lambda: all_lead() and all(len(agent.log) > n and ready_at_last(agent, node) for agent, n in zip(two, before)), "it to count again")
+            clock.wait_for(lambda: all_lead() and all(is_in_quorum(agent, node) for agent in two), "it to count again")
         assert all(not one.find("over") for one in library)
         fresh = lead_everywhere(two[1], nodes, "fresh", "a", 20000)
         assert int(fresh["token"]) > max(int(token) for token in tokens.values())

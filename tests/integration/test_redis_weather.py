@@ -10,7 +10,7 @@ from harness.agent import SLOW, wait_for
 from harness.fake_redis import FakeRedis, bulk, hello, info
 from harness.redis import RedisError
 from harness.redis_setup import PATIENT
-from test_redis import all_count, campaign, extend, lead_everywhere, on, ready_at_last, resign, says, servers, walk_through  # noqa: F401
+from test_redis import all_count, campaign, extend, lead_everywhere, on, is_in_quorum, resign, says, servers, walk_through  # noqa: F401
 
 
 @pytest.fixture
@@ -70,7 +70,7 @@ def test_a_server_that_runs_somebodys_script_comes_back_when_that_is_killed(agen
 
     def is_back():
         assert extend(agent, "job", "a", 60000)[0] == 200
-        return ready_at_last(agent, nodes[1]) or says(agent, str(nodes[1].port), "accepts commands again")
+        return is_in_quorum(agent, nodes[1]) or says(agent, str(nodes[1].port), "accepts commands again")
 
     wait_for(is_back, "its return")
 
@@ -84,7 +84,7 @@ def test_a_node_that_was_a_replica_for_a_moment_is_looked_at_anew(agents, server
     nodes[0].call("REPLICAOF", "NO", "ONE")
     clock.wait_for(lambda: says(agent, str(nodes[0].port), "primary", "reconnecting"), "the change to be noticed", 4)
     clock.wait_for(lambda: says(agent, str(nodes[0].port), "may have lost data"), "its memory to be doubted")
-    clock.wait_for(lambda: ready_at_last(agent, nodes[0]), "its return", 120)
+    clock.wait_for(lambda: is_in_quorum(agent, nodes[0]), "its return", 120)
 
 
 def test_a_node_that_loses_its_master_is_named_and_comes_back_when_it_is_a_master_again(agents, servers, clock):  # noqa: F811
@@ -102,11 +102,12 @@ def test_a_node_that_loses_its_master_is_named_and_comes_back_when_it_is_a_maste
 
     def is_back():
         assert extend(agent, "job", "a", 30000)[0] == 200
-        return ready_at_last(agent, nodes[0])
+        return is_in_quorum(agent, nodes[0])
 
     clock.wait_for(is_back, "its return", 120)
 
 
+@pytest.mark.repetition
 def test_a_node_that_loads_its_data_is_named_and_comes_back_by_itself(agents, servers, clock):  # noqa: F811
     nodes = servers(3, "--rdbcompression", "no")
     loading = nodes[0]
@@ -128,7 +129,7 @@ def test_a_node_that_loads_its_data_is_named_and_comes_back_by_itself(agents, se
 
     def is_back():
         assert extend(agent, "job", "a", 30000)[0] == 200
-        return ready_at_last(agent, loading)
+        return is_in_quorum(agent, loading)
 
     clock.wait_for(is_back, "its return", 120)
     assert loading.call("EXISTS", "other/1") == 1
@@ -297,6 +298,7 @@ def greeted(fake):
     (hello("redis", "6.2.14"), info(redis_version="6.2.14")),
     (hello() .replace(b"*14", b"*16", 1) + bulk("availability_zone") + bulk(""), info(redis_version="8.4.0-rc1", unknown="x" * 5000)),
 ], ids=["redis 8", "valkey 8", "redis 6.2", "more fields"])
+@pytest.mark.repetition(quick="redis 8")
 def test_newer_and_other_servers_are_understood(agents, servers, fakes, hello_reply, info_reply, clock):  # noqa: F811
     # It leaves when it has said who it is: a third node that is there but cannot tell what it remembers would
     # keep the others from beginning afresh.

@@ -274,6 +274,7 @@ def test_the_most_wanted_takes_over(start, clock):
     assert reserve.ended() == ABORTED
 
 
+@pytest.mark.repetition
 def test_a_sick_command_gives_the_leadership_up(start, tmp_path):
     asked = tmp_path / "asked"
     run = start(f"--health-cmd=echo >>{asked}; test ! -e {tmp_path}/sick", "--health-interval=400ms", "--health-failures=2")

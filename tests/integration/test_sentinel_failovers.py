@@ -77,6 +77,7 @@ def fail_over(clock, sentinels, nodes, planned):
 
 
 @pytest.mark.parametrize("planned", [False, pytest.param(True, marks=pytest.mark.thorough)], ids=["crash", "planned"])
+@pytest.mark.repetition
 def test_leaders_survive_failovers_with_the_recommended_setup(tmp_path, clock, planned):
     with contextlib.ExitStack() as stack:
         def start(process):

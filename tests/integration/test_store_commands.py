@@ -74,6 +74,7 @@ def store(request, agents, clock):
     return Store(request, agents)
 
 
+@pytest.mark.repetition(quick="postgres")
 def test_lists_and_resignation_match_those_of_an_agent(store):
     agent = store.agent()
     settle([Member(agent, name, shards=104, term=LONG) for name in "ab"])  # more than one page
@@ -130,6 +131,7 @@ def test_key_prefix_has_the_same_spellings_as_in_the_agent(redis, flag, code):
     assert Electctl().run("elect", "leader", "job", "--store", redis.url, "--key-prefix=shop")[1] == ("a\n" if code == YES else "")
 
 
+@pytest.mark.repetition(quick="redis")
 def test_missing_store_is_reported_and_not_created(store):
     for command in ("elect resign job a", "elect step-down job", "elect handover job b 10s --from a", "control set-status active", "jobs forget job",
                     "elect leaders", "elect shards", "elect shards orders", "elect info job", "control status", "jobs"):
@@ -142,6 +144,7 @@ def test_missing_store_is_reported_and_not_created(store):
 
 
 @pytest.mark.parametrize("store", ["postgres"], indirect=True)
+@pytest.mark.repetition
 def test_forgotten_key_prefix_is_named_and_creates_no_second_store(store):
     code, _, err = store.change("elect", "handover", "job", "a", "1m", "--drain", "1s", "--key-prefix", "election.shop")
     assert code == YES and MISSING in err
@@ -153,6 +156,7 @@ def test_forgotten_key_prefix_is_named_and_creates_no_second_store(store):
 
 
 @pytest.mark.parametrize("store", ["postgres"], indirect=True)
+@pytest.mark.repetition
 def test_read_only_role_can_read_but_a_read_only_database_is_an_outage(store):
     campaign(store.agent(), "job", "a", LONG)
     store.postgres.sql("ALTER ROLE reader SET default_transaction_read_only = on")
@@ -164,6 +168,7 @@ def test_read_only_role_can_read_but_a_read_only_database_is_an_outage(store):
     assert code == UNREACHABLE and "session is read-only" in err
 
 
+@pytest.mark.repetition
 def test_watch_follows_a_store_from_its_creation_to_the_death_of_its_last_agent(store, clock):
     with store.watch("job") as one, store.watch("--kind", "*") as every:
         assert MISSING in one.output
@@ -185,6 +190,7 @@ def test_watch_follows_a_store_from_its_creation_to_the_death_of_its_last_agent(
 
 
 @pytest.mark.parametrize("store", ["postgres"], indirect=True)
+@pytest.mark.repetition
 def test_watch_reports_an_outage_and_reads_the_leaders_again(store, clock):
     campaign(store.agent(), "job", "a", LONG)
     with store.watch() as watch:
@@ -195,6 +201,7 @@ def test_watch_reports_an_outage_and_reads_the_leaders_again(store, clock):
         assert events(watch) == ["leads a", "complete", "error", "lagged", "leads a", "complete"]
 
 
+@pytest.mark.repetition
 def test_history_shows_an_expiry_that_a_grant_replaced(store, clock):
     first, second = store.agent("first"), store.agent("second")
     campaign(first, "job", "a", TERM)
@@ -205,6 +212,7 @@ def test_history_shows_an_expiry_that_a_grant_replaced(store, clock):
     assert store.history() == [("elected", "a"), ("expired", "a"), ("elected", "b")]
 
 
+@pytest.mark.repetition
 def test_history_of_a_step_down_names_the_previous_leader(store):
     agent = store.agent()
     for name in "a", "electctl/step-down":
@@ -218,6 +226,7 @@ def test_history_of_a_step_down_names_the_previous_leader(store):
     assert store.history()[-4:] == [(action, name) for name in ("electctl/step-down", "b") for action in ("elected", "resigned")]
 
 
+@pytest.mark.repetition(quick="redis")
 def test_standby_is_reported_and_ended_without_an_agent(store, clock):
     agent = store.agent(NAME="billing eu")
     assert Electctl(agent).run("control", "set-status", "standby")[0] == YES
@@ -253,6 +262,7 @@ def test_reader_survives_a_crash_without_starting_an_epoch(store, clock):
 
 
 @on_postgres
+@pytest.mark.repetition
 def test_long_hold_off_is_reported_with_and_without_a_lease(store, clock):
     agent = store.agent(STORE_HOLDOFF="5m")
     campaign(agent, "job", "dead", TERM)

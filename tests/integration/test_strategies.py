@@ -50,6 +50,7 @@ def test_a_shell_answers_by_closing(agent):
     first.end()
 
 
+@pytest.mark.repetition(quick="embedded")
 def test_a_handover_waits_for_the_leader(pair):  # noqa: F811
     here, there = pair
     a = Obedient(here, "a")
@@ -84,6 +85,7 @@ def test_a_handover_replaces_who_does_not_answer_when_its_validity_is_over(pair)
     a.end()
 
 
+@pytest.mark.repetition(quick="embedded")
 def test_who_does_not_finish_is_told_so_by_an_agent_that_was_kept_waiting(pair):  # noqa: F811
     """Which then finds both at once: that the time is over, and the store's word that the tenure is."""
     here, there = pair
@@ -137,6 +139,7 @@ def hands_over_by_rejecting_renewals(here, there):
     assert handover.result()[0] == 200 and leader(here) == "z"
 
 
+@pytest.mark.repetition(quick="redis")
 def test_a_waiting_candidate_does_not_take_the_lease_during_a_handover(pair):  # noqa: F811
     assert pair[0].json("POST", "/election/job", {"candidate": "x", "term": 15000})[1]["elected"]
     waiting = Holder(pair[0], "y")
@@ -155,6 +158,7 @@ def test_who_only_waits_sets_the_options_too(pair):  # noqa: F811
     a.end()
 
 
+@pytest.mark.repetition(quick="embedded")
 def test_an_override_tells_its_candidate_too(pair):  # noqa: F811
     here, there = pair
     a, b = Obedient(here, "a"), None
@@ -187,6 +191,7 @@ def test_who_made_place_for_a_shutdown_does_not_win_again_elsewhere(pair, clock)
         one.end()
 
 
+@pytest.mark.repetition(quick="redis")
 def test_the_first_candidates_options_hold_at_every_agent(pair):  # noqa: F811
     here, there = pair
     term, options = duration(10000, 1000), {"fail_back_delay": 1000, "min_tenure": 2000, "lock_delay": duration(5000, 1500)}

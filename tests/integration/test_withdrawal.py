@@ -91,6 +91,7 @@ def test_work_resumes_after_a_failed_resignation(agent, proxy, keep):
     assert campaign(agent, "job", "bob", 600000, wait=9000)[1]["elected"] and outage.hits == 3
 
 
+@pytest.mark.repetition
 def test_a_command_restarts_after_a_failed_resignation(agent, proxy, keep, tmp_path):
     outage = proxy.fail("DELETE", times=2)
     run = keep(Run(proxy, "--restart", "--candidate=alice", term="10m", command="mkdir failed 2>/dev/null && exit 1; echo resumed; sleep 1000", cwd=tmp_path))

@@ -10,9 +10,8 @@ from harness.agent import Agent, wait_for
 class LeaseAgent(Agent):
     def start(self, *args):
         """Also waits for the Lease of the store ID, so that its creation meets no fault and is not counted as a test's request."""
-        before = len(self.log)
         super().start(*args)
-        wait_for(lambda: any("store identified" in line for line in self.log[before:]), "the store ID")
+        wait_for(lambda: self.json("GET", "/status")[1].get("store_id"), "the store ID")
         return self
 
 

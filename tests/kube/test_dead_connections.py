@@ -83,6 +83,7 @@ def test_a_watch_without_a_response_is_reported_and_retried(agent, kube, clock):
 
 
 @pytest.mark.parametrize("fault", [{"hang": True}, {"status": 429, "retry_after": 1}], ids=["queued", "throttled"])
+@pytest.mark.repetition
 def test_replacing_the_watch_on_an_overloaded_server_leaves_the_agent_ready(agent, kube, clock, fault):
     wait_for(lambda: kube.asked(verb="watch", code=200), "the watch")
     kube.fault(name="slow", hang=True)
@@ -93,6 +94,7 @@ def test_replacing_the_watch_on_an_overloaded_server_leaves_the_agent_ready(agen
     assert not says(agent, "watch failed")
 
 
+@pytest.mark.repetition
 def test_repeated_timeouts_replace_connections_at_a_limited_rate(agent, kube, clock):
     kube.fault(name="slow", hang=True)
     open_idle_connections(agent, kube)

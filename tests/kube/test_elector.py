@@ -156,6 +156,7 @@ def test_a_terminated_leader_releases_at_once(kube, electors):
 
 
 @pytest.mark.parametrize("fault", [{"hang": True}, {"status": 503}, {"verb": "update", "conflict": True}], ids=["hang", "503", "conflict"])
+@pytest.mark.repetition(quick="hang")
 def test_a_partitioned_leader_stops_before_its_rival_starts(settled, clock, fault):
     kube, leader, follower = settled
     kube.watches_frozen = "hang" in fault  # else the watch would report the successor
@@ -196,6 +197,7 @@ def test_nobody_leads_after_the_duration_while_the_api_server_is_away(settled, c
 
 
 @pytest.mark.parametrize("fault", ["conflict", "lose_answer"])
+@pytest.mark.repetition
 def test_a_fault_of_every_second_renewal_unseats_nobody(settled, clock, fault):
     kube, leader, follower = settled
     subscriber = Subscriber(leader)

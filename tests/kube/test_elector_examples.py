@@ -47,6 +47,7 @@ def applications(request):
             application.kill()
 
 
+@pytest.mark.repetition(quick="python")
 def test_an_application_hears_that_it_leads_and_that_it_leads_no_more(kube, electors, applications):
     first = electors(kube, "pod-0", strategy="renew")
     wait_for(first.leads, "it leads")
@@ -86,6 +87,7 @@ COMPILED = {
 
 @pytest.mark.parametrize("language", [pytest.param(language, marks=[] if language == "c" else pytest.mark.thorough)
                                       for language in COMPILED if language != "java" or sdk.has_jdk()])
+@pytest.mark.repetition
 def test_an_example_that_asks_tells_whether_its_pod_leads(kube, electors, tmp_path, language):
     name, compiler, command = COMPILED[language]
     subprocess.run(compiler(EXAMPLES / name, tmp_path), check=True)

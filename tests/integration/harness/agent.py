@@ -75,9 +75,9 @@ class Agent(Program):
         self.require_running()
         return self
 
-    def ready(self):
+    def ready(self, path="/readyz"):
         try:
-            status, _, body = self.http("GET", "/readyz")
+            status, _, body = self.http("GET", path)
         except OSError as error:
             return NotYet(error)
         return status == 200 or NotYet(f"HTTP {status}: {body}")

@@ -1,6 +1,7 @@
 """Fixtures and settings for agents on Redis."""
 import pytest
 
+from harness.agent import Agent
 from harness.rest_calls import campaign
 from harness.clock import advance_until
 from harness.program import wait_for
@@ -41,14 +42,18 @@ def on(nodes, **settings):
 PATIENT = {"REDIS_OPERATION_TIMEOUT": "10s"}
 
 
-def ready_at_last(agent, node):
-    lines = [line for line in list(agent.log) if f'"node":"127.0.0.1:{node.port}"' in line]
-    return bool(lines) and "node is ready" in lines[-1]
+def has_node_state(agent: Agent, port: int, state: str) -> bool:
+    """`state` is "up", "recovering" or "down"."""
+    return agent.metric("election_agent_store_node_state", node=f"127.0.0.1:{port}", state=state) == 1
+
+
+def is_in_quorum(agent: Agent, node: Server) -> bool:
+    return has_node_state(agent, node.port, "up")
 
 
 def all_count(agent, nodes):
     """Every node is ready. An agent needs a majority alone; of that one may be about to fail."""
-    wait_for(lambda: all(ready_at_last(agent, node) for node in nodes), "every node")
+    wait_for(lambda: all(is_in_quorum(agent, node) for node in nodes), "every node")
 
 
 def lead_everywhere(agent, nodes, election, candidate, term):
