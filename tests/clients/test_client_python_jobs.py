@@ -239,6 +239,7 @@ def test_a_blocked_event_loop_leaves_a_coroutine_to_another_replica(bare_rig):
 
 
 @pytest.mark.parametrize("cause, result", [("timeout", "timeout"), ("close", "aborted"), ("loop", "aborted")])
+@pytest.mark.repetition(quick="timeout-")
 def test_a_coroutine_that_is_not_cancelable_outlasts_its_lease_but_not_a_timeout(bare_rig, cause, result):
     output = run(bare_rig, f"""
         async def main():

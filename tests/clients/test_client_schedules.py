@@ -93,6 +93,7 @@ def test_daylight_saving_changes_match_electctl(rules):
     assert len(check_against_electctl(rules, queries)) == len(ZONES) * 2 * 20
 
 
+@pytest.mark.repetition(quick="python")
 def test_damaged_expressions_are_rejected_like_electctl_rejects_them(rules):
     rng, queries = random.Random(SEED), []
     for _ in range(150):

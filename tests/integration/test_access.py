@@ -288,6 +288,7 @@ def test_a_rejected_request_changes_nothing(site, protocol):
 
 
 @each_protocol
+@pytest.mark.repetition(quick="grpc")
 def test_changes_by_admins_are_audited(site, protocol):
     site = site({"candidate": "candidate *", "other": "admin other"})
     for caller in ("candidate", "other", "root"):

@@ -156,6 +156,7 @@ def test_an_intermediate_ca_admits_only_its_own_clients(secure, pki):  # noqa: F
 
 
 @pytest.mark.parametrize("validity", ["-crldays 1", "-crl_lastupdate 20200101000000Z -crl_nextupdate 20210101000000Z"], ids=["current", "outdated"])
+@pytest.mark.repetition(quick="current")
 def test_a_crl_rejects_only_revoked_clients(secure, pki, validity):  # noqa: F811
     agent = secure(TLS_CLIENT_CA=concatenate(pki, "bundle", "ca.crt", "other-ca.crt")).start()
     assert status_as(agent, "client", "client") == 200

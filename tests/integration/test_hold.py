@@ -44,6 +44,7 @@ def test_the_second_shell_leads_when_the_first_is_interrupted(pair):  # noqa: F8
     wait_for(lambda: there.metric("election_agent_streams", type="hold") == 0, "the second stream to end")
 
 
+@pytest.mark.repetition(quick="redis")
 def test_a_broken_stream_is_waited_for_and_may_go_on_elsewhere(pair):  # noqa: F811
     here, there = pair
     first = Holder(here, term=24000)

@@ -182,6 +182,7 @@ BAD_ROUTES = [
 ]
 
 
+@pytest.mark.repetition(quick="http1")
 def test_a_wrong_path_or_method_is_told(curl):
     for method, path, status in BAD_ROUTES:
         answer = curl(method, path)

@@ -123,6 +123,7 @@ def test_followers_see_the_metadata_of_each_leader(redis, node, way):
     assert a.ask("stats", "metadata") == "metadata "
 
 
+@pytest.mark.repetition(quick="directly")
 def test_the_more_wanted_node_gets_leadership_without_a_gap(servers, node, clock):
     nodes = servers(1)
     low = node(nodes, "low", priority=5, ttl=TTL)

@@ -39,6 +39,7 @@ def token_of(node, after=0):
 
 
 @pytest.mark.parametrize("how", ["kill", "pause"])
+@pytest.mark.repetition(quick="kill")
 def test_a_leader_goes_on_at_another_agent_with_its_token(pair_of_agents, node, clock, how):
     first, second = pair_of_agents
     a = node(f"{first.url},{second.url}", "a", ttl=TTL)

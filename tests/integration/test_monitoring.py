@@ -62,6 +62,7 @@ def test_every_agent_logs_each_leader_change(pair):
     assert first is second or not any("caller" in line for line in logged(second))
 
 
+@pytest.mark.repetition(quick="redis")
 def test_every_agent_reports_the_same_elections_jobs_and_store(pair):
     first, second = pair
     for election in ("a", "b", "other/c"):

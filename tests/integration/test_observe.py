@@ -52,6 +52,7 @@ def tells_every_change(here, there, events):
     wait_for(lambda: here.metric("election_agent_streams", type="observe") == 3, "a stream to be forgotten")
 
 
+@pytest.mark.repetition(quick="redis")
 def test_every_change_is_told_wherever_it_was_decided(pair):  # noqa: F811
     with contextlib.ExitStack() as stack:
         tells_every_change(*pair, lambda *args: stack.enter_context(Events(*args)))

@@ -34,6 +34,7 @@ def test_own_schema_is_healthy_beside_a_migration_history(postgres, database):  
     assert job_runs(*store) and problems(*store) == ""
 
 
+@pytest.mark.repetition
 def test_write_access_for_everyone(postgres, database, url):  # noqa: F811
     postgres.sql("CREATE ROLE anon; GRANT SELECT ON ela_records TO PUBLIC", database)
     assert problems(url) == ""

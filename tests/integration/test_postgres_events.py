@@ -68,6 +68,7 @@ def test_an_unrelated_warning_is_no_outage(postgres, on, prefix):  # noqa: F811
 
 
 @pytest.mark.parametrize("error", ["duplicate_prepared_statement", "invalid_sql_statement_name"])
+@pytest.mark.repetition(quick="duplicate")
 def test_a_clash_of_prepared_statements_turns_preparation_off(postgres, on, prefix, error):  # noqa: F811
     """The trigger fails in a session that has prepared statements, as a pooler does that shares sessions without resetting them."""
     agent, renews = leader(on, postgres.url())

@@ -156,6 +156,7 @@ def test_server_is_verified_with_the_cas_of_the_system(tls, tmp_path, query):
     assert misnamed.returncode == 78 and "does not match host name" in misnamed.stderr
 
 
+@pytest.mark.repetition
 def test_system_cas_replace_no_configured_ca(tls, tmp_path):
     def error(query, **env):
         done = run_job(f"{tls.url()}?{query}", tmp_path, **{"SSL_CERT_FILE": tls.directory / "ca.crt", **env})

@@ -5,6 +5,7 @@ from test_redis import campaign, extend, on, servers  # noqa: F401
 
 
 @pytest.mark.parametrize("kept", [True, False])
+@pytest.mark.repetition(quick="True")
 def test_after_a_restart_only_terms_that_run_are_waited_for(agents, servers, kept, clock):  # noqa: F811
     nodes = servers(1)
     agent = agents(**on(nodes, LEASE_MAX_TERM="1h")).start()

@@ -109,6 +109,7 @@ def test_repeated_timeouts_replace_connections_at_a_limited_rate(agent, kube, cl
 
 
 @pytest.mark.parametrize("strategy", ["owner", "renew"])
+@pytest.mark.repetition(quick="renew")
 def test_one_timeout_shows_a_sidecar_the_change_that_its_dead_watch_missed(kube, pki, electors, clock, strategy):
     def lease(holder):
         kube.put({"kind": "Lease", "metadata": {"name": "the-election"}, "spec": {"holderIdentity": holder}})

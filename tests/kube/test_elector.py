@@ -57,6 +57,7 @@ def test_the_lease_is_owned_by_the_pod_and_never_written_again(kube, electors, c
 
 
 @pytest.mark.parametrize("strategy", ["owner", "renew"])
+@pytest.mark.repetition(quick="renew")
 def test_of_eight_that_race_one_wins(kube, electors, strategy):
     kube.fault(verb="create", resource="leases", delay=0.05)
     racers = [electors(kube, f"pod-{i}", strategy=strategy) for i in range(8)]

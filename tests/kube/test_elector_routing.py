@@ -110,6 +110,7 @@ def test_the_sidecar_becomes_ready_before_the_first_election(kube, sidecar, cloc
 
 
 @pytest.mark.parametrize("strategy", ["owner", "renew"])
+@pytest.mark.repetition(quick="renew")
 def test_a_leader_that_is_no_longer_ready_is_replaced(kube, sidecar, clock, strategy):
     put_service(kube)
     two = [sidecar(f"pod-{i}", strategy=strategy) for i in range(2)]
