@@ -165,6 +165,8 @@ def pytest_collection():
 
 def pytest_runtest_logstart() -> None:
     if programs := sys.modules.get("harness.program"):
+        for process, _ in programs.logs.copy().values():
+            process.poll()
         programs.forget_logs()
 
 

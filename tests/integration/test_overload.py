@@ -83,12 +83,15 @@ def test_leaders_go_ahead_of_other_campaigns(busy_agent, store, election, pb):
         "resigning": election.Resign.future(pb.ResignRequest(election="resigning", leader="a")),
         "leaving": election.Handover.future(pb.HandoverRequest(election="leaving", leader="b", term=TERM)),
     }
-    busy_agent.wait_for(lambda: all(name.encode() in store.commands[before:] for name in urgent), "the leaders' commands")
+    # The handover needs a new fencing token. After a stall of more than a second, Redis may first have to confirm a higher ceiling.
+    busy_agent.wait_for(lambda: all(name.encode() in store.commands[before:] for name in urgent.keys() - {"leaving"}), "the leaders' commands")
     assert sum(f"flood-{i}-".encode() in store.commands for i in range(FLOOD)) < FLOOD / 3
     store.resume()
     assert urgent.pop("campaigning").result(60).elected
     assert all(call.result(60).value for call in urgent.values())
     assert all(call.result(60).elected for call in calls)
+    ahead_of_handover = store.commands[:store.commands.index(b"leaving", before)]
+    assert not all(f"flood-{i}-".encode() in ahead_of_handover for i in range(FLOOD))
     assert busy_agent.metric(METRIC) == 0 and not says(busy_agent, WARNING)
 
 

@@ -277,7 +277,9 @@ def test_a_paused_node_is_dropped_and_comes_back(agents, servers, clock):
     clock.wait_for(lambda: says(agent, str(nodes[2].port), "no response for"), "the silent node to be dropped", 10)
     nodes[2].go_on()
     clock.wait_for(lambda: is_in_quorum(agent, nodes[2]), "its return")
-    wait_for(lambda: nodes[2].call("CLIENT", "LIST").count("name=election-agent") <= 2, "the old connection to be closed")
+    for subscriptions, limit in (0, 1), (1, 2):  # one connection for commands, one for events, and one for the list in the metrics
+        wait_for(lambda: sum("name=election-agent" in line and f" sub={subscriptions} " in line
+                             for line in nodes[2].call("CLIENT", "LIST").splitlines()) <= limit, "the old connections to be closed")
 
 
 def test_the_agent_starts_without_its_servers_and_says_so(agents, servers):
