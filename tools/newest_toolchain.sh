@@ -16,6 +16,7 @@ done
 multiarch=$(cc -print-multiarch)
 export CC="gcc --sysroot=/ -B/usr/lib/$multiarch -idirafter /usr/include/$multiarch"
 export PATH=$PWD/.deps/gcc/bin:$PATH PKG_CONFIG_PATH=$PWD/.deps/cmocka/lib/pkgconfig
+export C_INCLUDE_PATH=$PWD/.deps/cmocka/include # a system header, as it is for users
 echo "Compiling with gcc $(gcc -dumpfullversion) and cmocka $(pkg-config --modversion cmocka)"
 
 # Many warnings come from the optimizer, so it stays on. Debug information and linking would only cost time.
