@@ -227,7 +227,7 @@ def test_a_program_can_be_linked_statically(tmp_path):
                  "coverage": ["gcc", "--coverage"]}.get(VARIANT, ["cc"])
     program = tmp_path / "program"
     archive = BUILD / "src/client/libelection.a"
-    flags = subprocess.check_output(["pkg-config", "--static", "--libs", BUILD / "meson-private/election.pc"], text=True, timeout=60).split()
+    flags = subprocess.check_output(["pkg-config", "--static", "--libs", "./election.pc"], cwd=BUILD / "meson-private", text=True, timeout=60).split()
     subprocess.run([*sanitizer, "-I", include, "-o", program, source, *(archive if flag == "-lelection" else flag for flag in flags)],
                    check=True, timeout=120)
     subprocess.run([program], check=True, timeout=30)
