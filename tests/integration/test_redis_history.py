@@ -72,7 +72,8 @@ def test_losing_goes_on_to_cost_two_native_commands(agents, servers):  # noqa: F
         assert not campaign(agent, "job", f"loser-{i % 3}")[1]["elected"]
     after = calls(nodes, "evalsha"), calls(nodes, "zadd")
     assert all(3 <= now - then <= 6 for then, now in zip(before[1], after[1])), (before, after)
-    scripts = 10 if nodes[0].knows("pexpiretime") else 110  # before 7.0 they are one script
+    # Periodic probes are scripts too, so the margin is half a script per campaign.
+    scripts = 50 if nodes[0].knows("pexpiretime") else 150  # before 7.0 they are one script
     assert all(now - then <= scripts for then, now in zip(before[0], after[0])), (before, after)
     assert set(candidates(info_of(agent))) == {"leader", "loser-0", "loser-1", "loser-2"}
     for node in nodes:
