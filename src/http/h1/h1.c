@@ -275,6 +275,11 @@ static void h1_timeout(struct http_conn *conn)
         h1_arm_timer(h1); /* The deadline was postponed after the timer was started. */
         return;
     }
+    if (h1_state(h1) != H1_RESPONSE && stream_input_is_queued(conn->stream)) {
+        h1_set_deadline(h1, HTTP_QUEUED_INPUT_US);
+        h1_arm_timer(h1);
+        return;
+    }
     switch (h1_state(h1)) {
     case H1_IDLE:
         /*

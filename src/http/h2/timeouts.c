@@ -167,6 +167,10 @@ static void abort_conn(struct h2_conn *conn, bool broke_rule)
 static void check_input(struct h2_timeout_check *check)
 {
     struct h2_conn *conn = check->conn;
+    if (stream_input_is_queued(conn->http.stream)) {
+        (void)is_due(check, mono_add_us(check->now, HTTP_QUEUED_INPUT_US));
+        return;
+    }
     if (!conn->has_settings && is_due(check, deadline_after(conn->opened, check->limits->header_us))) {
         h2_conn_fail(conn, NGHTTP2_PROTOCOL_ERROR, "timed out waiting for SETTINGS");
         return;

@@ -27,6 +27,7 @@ struct side {
     struct sm sm;
     enum err reason;
     bool paused;
+    bool input_is_queued;
     bool end_arrived; /* the other's FIN is behind the inbox's bytes */
     bool reset_arrived;
     bool ended; /* and was seen */
@@ -340,7 +341,18 @@ static size_t mem_peer(const struct stream *stream, char *out, size_t cap)
     return (size_t)n < cap ? (size_t)n : cap - 1;
 }
 
+void memstream_set_queued(struct stream *sender, bool is_queued)
+{
+    side_of(sender)->other->input_is_queued = is_queued;
+}
+
+static bool mem_input_is_queued(const struct stream *stream)
+{
+    return side_of(stream)->input_is_queued;
+}
+
 static const struct stream_ops mem_ops = {
+    .input_is_queued = mem_input_is_queued,
     .start = mem_start,
     .reserve = mem_reserve,
     .commit = mem_commit,

@@ -14,4 +14,7 @@ struct memstream_options {
 void memstream_pair(struct loop *loop, const struct memstream_options *options, struct stream **a,
                     struct stream **b);
 
+/* Sets what stream_input_is_queued() returns at the other end. */
+void memstream_set_queued(struct stream *sender, bool is_queued);
+
 #endif

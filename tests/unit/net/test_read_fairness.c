@@ -207,7 +207,9 @@ static void busy_connections_stay_limited_after_a_stall(void **state)
     (void)loop_step(f->loop);
     assert_true(loop_was_stalled(f->loop));
     assert_in_range(received(f) - before, 1, 2 * LOOP_READ_BYTES); /* the budget of one iteration */
+    assert_true(stream_input_is_queued(f->ends[FEW - 1].stream));
     STEP_UNTIL(f->loop, received(f) == FEW * sizeof input);
+    assert_false(stream_input_is_queued(f->ends[FEW - 1].stream));
     for (size_t i = 0; i < FEW; i++) {
         (void)close(peers[i]);
     }
