@@ -165,7 +165,7 @@ def run_simulations(pattern: str | None) -> Counts:
     variables = {"MALLOC_PERTURB_": str(random.randint(1, 255))}  # as Meson does
 
     def simulate(test: str, command: list[str]) -> Counts:
-        result = run([*IDLE, *command], {**os.environ, **variables}, IDLE_SILENCE_S)
+        result = run([*IDLE, "prlimit", "--cpu=1800", *command], {**os.environ, **variables}, IDLE_SILENCE_S)
         counts = count_program("release", test, "FAIL" if result.returncode else "OK", result.stdout)
         if counts.failed:
             report_failure(f"release: {test}", f"{result.stdout}exit status {result.returncode}", command, variables)

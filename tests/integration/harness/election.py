@@ -29,10 +29,12 @@ class Node(Program):
         self.lines.append((int(at), text))
 
     def read_errors(self):
-        self.errors = self.process.stderr.read()
+        for line in self.process.stderr:
+            self.errors += line
 
     def final_output(self):
-        self.complaints.join(PATIENCE)
+        if not self.running():
+            self.complaints.join(PATIENCE)
         return super().final_output() + self.errors
 
     def find(self, begins, after=0):

@@ -69,7 +69,8 @@ class Worker(Program):
         self.require_running()
 
     def final_output(self):
-        self.error_reader.join(PATIENCE)
+        if not self.running():
+            self.error_reader.join(PATIENCE)
         return self.output
 
     def hear(self, line):
