@@ -10,6 +10,7 @@ qsim_lib = static_library(
   'node.c',
   'replication.c',
   'scenarios.c',
+  'scenarios_distant.c',
   'scenarios_ended.c',
   'scenarios_holdoff.c',
   'scenarios_tokenless.c',

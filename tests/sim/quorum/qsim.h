@@ -425,12 +425,13 @@ struct qsim {
     uint64_t ids;
     struct weather weather;
     struct week week;
-    bool calm;          /* no new faults, no slow packets */
-    int64_t calm_since; /* when everything that was broken must work again */
-    bool silent;        /* clients ask nothing any more */
-    bool replicated;    /* one node with asynchronous replication: see replication.c */
-    bool cluster;       /* that node is one slot of a Redis Cluster */
-    bool directed;      /* a scenario: 1 ms each way, nothing at random */
+    bool calm;           /* no new faults, no slow packets */
+    int64_t calm_since;  /* when everything that was broken must work again */
+    bool silent;         /* clients ask nothing any more */
+    bool replicated;     /* one node with asynchronous replication: see replication.c */
+    bool cluster;        /* that node is one slot of a Redis Cluster */
+    bool directed;       /* a scenario: 1 ms each way, nothing at random */
+    int64_t distance_us; /* in a scenario, added to the delay of each packet */
     unsigned n_nodes;
     unsigned majority;
     unsigned n_agents;

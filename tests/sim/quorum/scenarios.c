@@ -889,6 +889,7 @@ static const struct scenario scenarios[] = {
     {"s26_ended_lease_on_one_node", s26_ended_lease_stays_ended, true, ENDED_SINGLE_VARIANTS},
     {"s27_lease_without_a_common_token", s27_lease_without_a_common_token, false, TOKENLESS_VARIANTS},
     {"s27_leader_keeps_renewing", s27_leader_keeps_renewing, false, 2},
+    {"s28_distant_nodes_elect_leaders", s28_distant_nodes_elect_leaders, false, DISTANT_VARIANTS},
 #define SINGLE(name) {#name, name, true},
     HOLDOFF_SCENARIOS(SINGLE)
 #undef SINGLE
@@ -901,6 +902,7 @@ static void act_variant(struct qsim *sim, const struct scenario *scenario, unsig
     trace_reset(sim->trace, tracing);
     qsim_begin(sim, 1, mutation, true);
     sim->directed = true;
+    sim->distance_us = 0;
     sim->calm = true;
     sim->n_nodes = scenario->single ? 1 : 3;
     sim->majority = sim->n_nodes / 2 + 1;

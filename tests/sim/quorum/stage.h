@@ -68,6 +68,10 @@ void s26_ended_lease_stays_ended(struct stage *stage);
 void s27_lease_without_a_common_token(struct stage *stage);
 void s27_leader_keeps_renewing(struct stage *stage);
 
+/* scenarios_distant.c */
+#define DISTANT_VARIANTS 5
+void s28_distant_nodes_elect_leaders(struct stage *stage);
+
 /* scenarios_holdoff.c: these run on one node. */
 #define HOLDOFF_SCENARIOS(SCENARIO)             \
     SCENARIO(s24_former_primary_lingers)        \

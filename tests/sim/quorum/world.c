@@ -172,7 +172,7 @@ bool qsim_chance(struct qsim *sim, unsigned percent)
 int64_t qsim_delay(struct qsim *sim)
 {
     if (sim->directed) {
-        return US_PER_MS;
+        return US_PER_MS + sim->distance_us;
     }
     if (!sim->calm && qsim_chance(sim, sim->weather.slow_percent)) {
         return rng_range(&sim->rng, US_PER_MS, sim->weather.slow_us);

@@ -211,8 +211,9 @@ struct attempt {
      * node replied.
      */
     unsigned stale_rereads;
-    unsigned rereads;  /* the number of calls of attempt_retry_soon() */
-    enum phase resume; /* the phase in which a blocked attempt continues */
+    unsigned rereads;       /* the number of calls of attempt_retry_soon() */
+    enum phase resume;      /* the phase in which a blocked attempt continues */
+    uint64_t blocked_token; /* the token with which a blocked campaign continues in PHASE_CLAIM */
     /* when the attempt was created, which is a lower bound for the start of any lease that it writes */
     struct mono started_at;
     struct mono sent_at; /* when the current round began; none of its commands was sent earlier */

@@ -400,13 +400,18 @@ static void start_claim(struct quorum *q, struct attempt *a)
         wait_and_retry(q, a);
         return;
     }
-    uint64_t token = quorum_clock_next(q); /* I1: this exceeds every token that the nodes have reported */
+    /*
+     * I1: the token exceeds every one that the nodes had reported when it was chosen. A blocked campaign keeps it,
+     * as if the network had delayed its claim. On slow nodes, the ceiling would not catch up with a new one.
+     */
+    uint64_t token = attempt_phase(a) == PHASE_BLOCKED ? a->blocked_token : quorum_clock_next(q);
     if (token == 0) {
         fail(q, a, EA_UNAVAILABLE, REASON_CLOCK);
         return;
     }
     /* I20: wait until the token ceiling on a majority of the nodes is at least this token */
     if (!bounds_cover_token(q, token)) {
+        a->blocked_token = token;
         attempt_block(q, a, PHASE_CLAIM);
         return;
     }

@@ -83,6 +83,7 @@ struct node {
      * later polls, because earlier replies may predate the data loss.
      */
     uint64_t recovering_since_poll;
+    uint64_t required_floor; /* from the first such poll of a recovery quorum, or 0 until then */
 
     /* The current command that concerns the whole node, such as NODE_READ. At most one is in flight. */
     struct quorum_command cmd;

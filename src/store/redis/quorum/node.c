@@ -217,13 +217,13 @@ void node_send_next(struct quorum *q, struct node *node)
     if (node->in_flight || !node_connected(node)) {
         return;
     }
-    if (node->needs_read) {
+    bool low = node->confirmed_ceiling < q->wanted_ceiling || node->confirmed_term_ms < q->wanted_term_ms;
+    bool needs_raise = node_state(node) == QUORUM_NODE_READY && low;
+    /* Reads and raises alternate. On a slow node, the periodic reads would otherwise block every campaign. */
+    if (node->needs_read && !(needs_raise && node->cmd.verb == QUORUM_NODE_READ)) {
         node->needs_read = false;
         node_send(q, node, QUORUM_NODE_READ);
-        return;
-    }
-    bool low = node->confirmed_ceiling < q->wanted_ceiling || node->confirmed_term_ms < q->wanted_term_ms;
-    if (node_state(node) == QUORUM_NODE_READY && low) {
+    } else if (needs_raise) {
         node->cmd.ceiling = q->wanted_ceiling;
         node->cmd.max_term_ms = q->wanted_term_ms;
         node_send(q, node, QUORUM_NODE_RAISE);

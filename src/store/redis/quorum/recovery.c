@@ -200,6 +200,7 @@ static void note_recovering(struct quorum *q, struct node *node, bool same_nonce
             node->recovering_since = q->now.mono;
             node->recovering_since_poll = q->poll_number;
             known_leases_mark_lost(q, node);
+            node->required_floor = 0;
             node->has_bounds = false;
             node->is_resynced = false;
             node->in_majority_loss = false;
@@ -388,9 +389,13 @@ static void recover_from_ready_nodes(struct quorum *q, struct node *node, const 
         }
         /*
          * summary->ready_floor is at least as high as every token issued so far. Store it as this node's
-         * floor. The node then rejects claims of tokens up to that value.
+         * floor. The node then rejects claims of tokens up to that value. The first value suffices, because the
+         * node accepts no claim during its recovery. A slow node would never catch up with the later ones.
          */
-        bool stores_bounds = node->floor >= summary->ready_floor && node->ceiling >= summary->ready_floor &&
+        if (node->required_floor == 0) {
+            node->required_floor = summary->ready_floor;
+        }
+        bool stores_bounds = node->floor >= node->required_floor && node->ceiling >= node->required_floor &&
                              node->max_term_ms >= summary->ready_term_ms;
         if (!stores_bounds) {
             struct quorum_marker next = q->faults.final_with_floor ? final : node->marker;

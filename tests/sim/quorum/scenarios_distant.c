@@ -1,0 +1,40 @@
+/* Scenario 28: campaigns and recoveries complete on slow nodes, although the token ceiling keeps moving. */
+#include "base/mem.h"
+#include "stage.h"
+
+#define DEFAULT_TIMEOUT_MS 3000
+#define TERM_MS            15000
+#define CAMPAIGNS          20
+
+static const struct {
+    int64_t round_trip_ms;
+    unsigned wins_min;
+} cases[] = {{100, CAMPAIGNS}, {400, CAMPAIGNS}, {700, CAMPAIGNS}, {850, CAMPAIGNS}, {1000, CAMPAIGNS / 2}};
+
+_Static_assert(ARRAY_LENGTH(cases) == DISTANT_VARIANTS, "one variant per case");
+
+void s28_distant_nodes_elect_leaders(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    for (unsigned agent = 0; agent < sim->n_agents; agent++) {
+        agent_crash(sim, agent); /* another agent would also raise the ceiling */
+    }
+    sim->operation_timeout_ms = DEFAULT_TIMEOUT_MS;
+    agent_boot(sim, 0);
+    stage_run(stage, 500);
+    (void)stage_crown(stage, 0, L, TERM_MS);
+    sim->distance_us = cases[stage->variant].round_trip_ms * US_PER_MS / 2;
+    unsigned wins = 0;
+    for (int64_t i = 0; i < CAMPAIGNS; i++) {
+        stage_run(stage, TERM_MS + 1000 + 137 * i); /* the lease expires, at a varying phase of the polls */
+        const struct ask *ask = stage_campaign(stage, 0, i % 2 == 0 ? A : B, TERM_MS, 0);
+        stage_run(stage, DEFAULT_TIMEOUT_MS);
+        wins += stage_elected(ask) ? 1 : 0;
+    }
+    EXPECT(stage, wins >= cases[stage->variant].wins_min);
+    for (unsigned node = 0; node < sim->n_nodes; node++) {
+        stage_restart(stage, node, MEMORY_EMPTY);
+        stage_run(stage, 2 * (int64_t)TERM_MS);
+        EXPECT(stage, stage_state(stage, 0, node) == QUORUM_NODE_READY);
+    }
+}
