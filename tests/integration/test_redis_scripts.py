@@ -348,13 +348,13 @@ def test_a_look_says_what_is_missing_bare_or_anothers(node):
     assert node.look("A", owner(1)) == ["other", "B", "0", "-1", "100"]
 
 
-def test_an_amnesiac_node_says_so_only_where_it_has_no_lease(node):
+def test_a_recovering_node_reports_that_for_a_missing_lease_or_token(node):
     node.lead()
     node.marker(RECOVERING)
     assert node.look("A", owner(1))[0] == "ok"
     assert node.look("B", owner(1))[0] == "other"
     node.call("DEL", "p/tenure/default/e")
-    assert node.look("A", owner(1))[0] == "bare"
+    assert node.look("A", owner(1))[0] == "amnesiac"
     node.call("DEL", "p/e")
     assert node.look("A", owner(1)) == ["amnesiac"]
 

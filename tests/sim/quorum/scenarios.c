@@ -889,6 +889,8 @@ static const struct scenario scenarios[] = {
     {"s26_ended_lease_on_one_node", s26_ended_lease_stays_ended, true, ENDED_SINGLE_VARIANTS},
     {"s27_lease_without_a_common_token", s27_lease_without_a_common_token, false, TOKENLESS_VARIANTS},
     {"s27_leader_keeps_renewing", s27_leader_keeps_renewing, false, 2},
+    SCENARIO(s27_evicted_token_is_not_replaced),
+    SCENARIO(s27_failed_claim_spares_an_earlier_lease),
     {"s28_distant_nodes_elect_leaders", s28_distant_nodes_elect_leaders, false, DISTANT_VARIANTS},
 #define SINGLE(name) {#name, name, true},
     HOLDOFF_SCENARIOS(SINGLE)

@@ -1,6 +1,6 @@
 /*
- * Scenario 27: a node restarts while a valid lease has no token in common on its nodes (I29). Placeholders,
- * foreign renewals and failed campaigns leave such states. Each case runs twice, with the nodes rotated.
+ * Scenario 27: a valid lease has no token in common on its nodes. Placeholders, evictions, foreign renewals and
+ * failed campaigns leave such states.
  */
 #include "base/mem.h"
 #include "stage.h"
@@ -92,4 +92,33 @@ void s27_leader_keeps_renewing(struct stage *stage)
         EXPECT(stage, stage_said(renewal, EA_OK));
     }
     EXPECT(stage, node_admitted(sim, 0));
+}
+
+/* A missing grant key on a node that has evicted keys proves nothing (I4). */
+void s27_evicted_token_is_not_replaced(struct stage *stage)
+{
+    enum { GRANT_KEY = 2 };
+    stage_set_foreign(stage, 1);
+    uint64_t token = stage_crown(stage, 0, L, TERM_MS);
+    node_evict(stage->sim, 2, 0, GRANT_KEY);
+    (void)stage_extend(stage, 0, L, TERM_MS, token);
+    stage_run(stage, RECOVERY_MS);
+    const struct ask *renewal = stage_extend(stage, 0, L, TERM_MS, token);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_said(renewal, EA_OK) && renewal->result.token == token);
+}
+
+/* The claim reaches only a node on which the campaign has set nothing, and the campaign times out (I10). */
+void s27_failed_claim_spares_an_earlier_lease(struct stage *stage)
+{
+    stage_set_lease(stage, 0, L);
+    stage->sim->nodes[0].memory.keys[0].lease_expires_ms += TERM_MS; /* a foreign renewal */
+    stage_hold(stage, 0, 0);
+    const struct ask *campaign = stage_campaign(stage, 0, L, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_hold_all(stage, 0);
+    stage_run(stage, 10);
+    network_release(stage->sim, 0, 0);
+    stage_run(stage, LONG_MS);
+    EXPECT(stage, stage_said(campaign, EA_UNAVAILABLE) && stage_lease_on(stage, 0) == L);
 }

@@ -67,6 +67,8 @@ void s26_ended_lease_stays_ended(struct stage *stage);
 #define TOKENLESS_VARIANTS 7
 void s27_lease_without_a_common_token(struct stage *stage);
 void s27_leader_keeps_renewing(struct stage *stage);
+void s27_evicted_token_is_not_replaced(struct stage *stage);
+void s27_failed_claim_spares_an_earlier_lease(struct stage *stage);
 
 /* scenarios_distant.c */
 #define DISTANT_VARIANTS 5

@@ -131,7 +131,8 @@ static void send_claim(struct quorum *q, struct attempt *a, struct attempt_slot 
     }
     HOLDS(q, I8, a->n_tried > 0 && a->tried[a->n_tried - 1].token == a->claim.token);
     s->written_before = s->written;
-    s->written = s->had_earlier_lease ? WRITE_NONE : WRITE_POSSIBLE;
+    /* I10: where this attempt has set nothing, the claim can succeed only on a lease that it must not undo */
+    s->written = s->had_earlier_lease || s->written == WRITE_NONE ? WRITE_NONE : WRITE_POSSIBLE;
     attempt_command(a, s, QUORUM_CLAIM, a->deadline)->expect = s->expect;
     attempt_send(q, a, s);
 }
@@ -231,6 +232,7 @@ static void record_claim(struct quorum *q, struct attempt *a, struct attempt_slo
         s->seen = s->expect;
         s->fence = s->cmd.token;
         s->has_own_lease = true;
+        s->had_earlier_lease |= s->written == WRITE_NONE;
         s->written = s->had_earlier_lease ? WRITE_NONE : WRITE_CONFIRMED;
         break;
     case QUORUM_NO:

@@ -37,7 +37,7 @@ local function look(at, known)
     return {'other', lease, token or 0, expires < 0 and -1 or math.max(expires - now, 0), fence}
   end
   if not token then
-    return {'bare', fence}
+    return is_amnesiac(node) and 'amnesiac' or {'bare', fence}
   end
   if held_by > owner then -- "clock.agent", both padded to one length
     owner = held_by
