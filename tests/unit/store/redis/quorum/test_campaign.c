@@ -803,7 +803,6 @@ static void a_node_that_stores_the_ceiling_late_replaces_a_silent_node(void **st
 
     reply_to_node_read(rig, 2, rig->ceiling[2]); /* the poll */
     rig_exchange(rig, 2, 2, QUORUM_SET, R(NEW, .fence = high));
-    reply_to_node_read(rig, 2, rig->ceiling[2]); /* the verification, which precedes the raise */
     rig_exchange(rig, 2, 2, QUORUM_NODE_RAISE, R(OK, .ceiling = raised, .max_term_ms = RIG_MAX_TERM_MS));
     rig_expect_nothing(rig, 0);
     reply_to_node_read(rig, 2, raised);
