@@ -10,6 +10,7 @@ from test_tour import ROOT
 # Fails as the variables BROKEN (before any test) and FAILING (in a test) specify. The first counts are part of a test's output.
 STAND_IN = """#!/bin/sh
 name=$(basename "$0" .sh)${1:+ $*}
+[ "$name" != "deps build test toolchain" ] || exit 0
 echo "$name, CI=$CI, BUILD_WERROR=$BUILD_WERROR" >>calls
 [ "$name" != "$BROKEN" ] || { echo "cannot start" >&2; exit "$STATUS"; }
 [ "$name" != "deps optional" ] || exit 0
@@ -20,6 +21,11 @@ echo "lint: 3 passed, 0 failed, 0 skipped (45 s)"
 echo "10 passed, $failed failed, 1 skipped"
 [ $failed = 0 ] || { echo "make: *** Error 1" >&2; exit 2; }
 """
+# Stands in for the builds in the background.
+CHRT = """#!/bin/sh
+echo "$*" >background
+exit 1
+"""
 TOOLCHAIN, README, FRAMEWORKS, REST = "newest_toolchain", "fresh_root", "make test-frameworks", "make test-all TEST_ARGS=--rest"
 
 
@@ -29,7 +35,8 @@ def ci(tmp_path):
     for directory in ".ci", "tools":
         (tmp_path / directory).mkdir()
     shutil.copy(ROOT / ".ci/run", tmp_path / ".ci")
-    for name, text in {**dict.fromkeys(["newest_toolchain.sh", "fresh_root.sh", "deps.sh", "make"], STAND_IN), "git": "#!/bin/sh\necho false\n"}.items():
+    for name, text in {**dict.fromkeys(["newest_toolchain.sh", "fresh_root.sh", "deps.sh", "make"], STAND_IN), "chrt": CHRT,
+                       "git": "#!/bin/sh\necho false\n"}.items():
         (tmp_path / "tools" / name).write_text(text)
         (tmp_path / "tools" / name).chmod(0o755)
     (tmp_path / "calls").touch()
@@ -47,20 +54,27 @@ def table(done):
 
 
 @pytest.mark.parametrize("stages, variables, calls, rows, status, counts", [
-    ([], {}, [TOOLCHAIN, README, FRAMEWORKS, REST], ["toolchain", "readme", "frameworks", "rest"], 0, (40, 0, 4)),
+    ([], {}, [README, FRAMEWORKS, REST, TOOLCHAIN], ["readme", "frameworks", "rest", "toolchain"], 0, (40, 0, 4)),
+    ([], {"BROKEN": TOOLCHAIN, "STATUS": "1"}, [README, FRAMEWORKS, REST, TOOLCHAIN], ["readme", "frameworks", "rest", "toolchain (failed)"], 1, (30, 1, 3)),
     (["frameworks"], {}, [FRAMEWORKS], ["frameworks"], 0, (10, 0, 1)),
     (["rest", "readme"], {}, [REST, README], ["rest", "readme"], 0, (20, 0, 2)),
-    ([], {"FAILING": FRAMEWORKS}, [TOOLCHAIN, README, FRAMEWORKS], ["toolchain", "readme", "frameworks (failed)"], 2, (30, 2, 3)),
-    ([], {"BROKEN": FRAMEWORKS, "STATUS": "2"}, [TOOLCHAIN, README, FRAMEWORKS], ["toolchain", "readme", "frameworks (failed)"], 2, (20, 1, 2)),
-    ([], {"BROKEN": README, "STATUS": "5"}, [TOOLCHAIN, README], ["toolchain", "readme (failed)"], 1, (10, 1, 1)),
+    ([], {"FAILING": FRAMEWORKS}, [README, FRAMEWORKS], ["readme", "frameworks (failed)"], 2, (20, 2, 2)),
+    ([], {"BROKEN": FRAMEWORKS, "STATUS": "2"}, [README, FRAMEWORKS], ["readme", "frameworks (failed)"], 2, (10, 1, 1)),
+    ([], {"BROKEN": README, "STATUS": "5"}, [README], ["readme (failed)"], 1, (0, 1, 0)),
     (["readme"], {"BROKEN": README, "STATUS": "77"}, [README, "deps optional", "make test"], ["readme"], 0, (10, 0, 1)),
-    ([], {"BROKEN": README, "STATUS": "77", "FAILING": "make test"}, [TOOLCHAIN, README, "deps optional", "make test"], ["toolchain", "readme (failed)"], 2, (20, 2, 2)),
+    ([], {"BROKEN": README, "STATUS": "77", "FAILING": "make test"}, [README, "deps optional", "make test"], ["readme (failed)"], 2, (10, 2, 1)),
 ])
 def test_stages_run_until_one_fails(ci, stages, variables, calls, rows, status, counts):
     done, called = ci(*stages, **variables)
     assert (called, done.returncode) == (calls, status), done.stdout
     assert [title for title, _ in table(done) if not title.startswith(" ")] == [*rows, "total"]
     assert done.stdout.endswith("\n{} passed, {} failed, {} skipped\n".format(*counts))
+
+
+@pytest.mark.parametrize("stages, expected", [([], True), (["readme", "toolchain"], False)])
+def test_only_a_full_run_compiles_in_the_background(ci, tmp_path, stages, expected):
+    assert ci(*stages)[0].returncode == 0
+    assert (tmp_path / "background").exists() == expected
 
 
 def test_the_table_has_the_passes_of_each_stage(ci):
@@ -73,4 +87,4 @@ def test_the_table_has_the_passes_of_each_stage(ci):
 @pytest.mark.parametrize("name", ["unknown", "", "readme frameworks", "--help"])
 def test_an_unknown_stage_is_rejected_before_any_runs(ci, name):
     done, called = ci("readme", name)
-    assert (called, done.returncode, done.stdout) == ([], 2, f'unknown stage "{name}"; the stages are: toolchain readme frameworks rest\n')
+    assert (called, done.returncode, done.stdout) == ([], 2, f'unknown stage "{name}"; the stages are: readme frameworks rest toolchain\n')
