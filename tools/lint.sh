@@ -72,7 +72,7 @@ check "layout (make format)" clang-format-19 --dry-run -Werror "${files[@]}"
 check "every gate bites" bash tests/lint_selftest.sh
 # Nothing of it is run but what checks the documents: to read the sources, generated headers suffice.
 check "what the analysers read" env CC=clang BUILD_TARGETS="gen_docs gen_docs_electctl src/agent/version.h src/electctl/version.h src/elector/version.h" \
-    tools/build.sh build-lint -Dbuildtype=debugoptimized
+    tools/build.sh build-lint -Doptimization=0 -Ddebug=false
 check "clang-tidy" tidy
 check "new C tests, shell scripts, Lua and JavaScript" tools/lint_added.sh build-lint
 check "cppcheck" cppcheck --quiet --error-exitcode=1 --inline-suppr --std=c11 --force --max-configs=1 -j "$(nproc)" \

@@ -15,7 +15,8 @@ if [ -n "${TIDY_NODES:-}" ]; then
         limit+=("--extra-arg=$word")
     done
 fi
-out=$(printf '%s\n' "$@" | xargs -P "$(nproc)" -n 1 clang-tidy --quiet --config-file=.clang-tidy "${limit[@]}" -p "$build" 2>&1)
+# With -O2, system headers define the same macros and inline functions as in a release build.
+out=$(printf '%s\n' "$@" | xargs -P "$(nproc)" -n 1 clang-tidy --quiet --config-file=.clang-tidy --extra-arg=-O2 "${limit[@]}" -p "$build" 2>&1)
 code=$?
 grep -E 'warning:|error:' <<<"$out" | sort -u
 # A finding makes clang-tidy, and so xargs, fail; so does a file that it could not read at all.
