@@ -57,7 +57,7 @@ def status_as(agent, certificate, key):
 
 def listening(agent):
     agent.spawn()
-    wait_for(lambda: logged(agent, '"listening"'), "the listeners")
+    agent.wait_for(agent.is_listening, "the listeners")
     return agent
 
 
@@ -94,7 +94,8 @@ def test_invalid_files_are_reported_with_their_cause(secure, pki):  # noqa: F811
 def test_an_expired_certificate_is_reported_and_never_replaces_a_valid_one(secure, pki, tmp_path):  # noqa: F811
     path = shutil.copy(pki / "expired.crt", tmp_path / "tls.crt")
     agent = listening(secure(TLS_CERT=path))
-    assert logged(agent, "TLS certificate has expired") and "has expired" in run(agent, "--probe").stderr
+    wait_for(lambda: logged(agent, "TLS certificate has expired"), "the error")
+    assert "has expired" in run(agent, "--probe").stderr
     for name in ("server.crt", "expired.crt"):
         shutil.copy(pki / name, tmp_path / "next").rename(path)
         assert served(agent) == pem(pki / "server.crt")

@@ -84,7 +84,7 @@ def test_it_speaks_tls_where_the_agent_does(agents, certs, settings, ready):
     files = {name: certs / value if value.endswith(".crt") else free_port() if value == "free" else value for name, value in settings.items()}
     agent = agents(TLS_CERT=certs / "server.crt", TLS_KEY=certs / "server.key", **files)
     agent.spawn()
-    wait_for(lambda: any('"listening"' in line for line in agent.log), "the agent to listen")
+    agent.wait_for(agent.is_listening, "the agent to listen")
     if ready:
         wait_for(lambda: probe(agent) is True, "the agent to be ready")
     else:

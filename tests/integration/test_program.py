@@ -319,7 +319,7 @@ def test_a_second_signal_interrupts_the_drain(agents):
         client.sendall(b"POST /election/job HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 100\r\n\r\n")
         assert b"100 Continue" in client.recv(1000)
         agent.signal(signal.SIGTERM)
-        wait_for(lambda: "shutting down" in agent.output, "the drain to begin")
+        wait_for(lambda: not agent.is_listening(), "the drain to begin")
         agent.interrupt(signal.SIGTERM)
     assert "exiting without draining connections" in agent.output
 

@@ -160,14 +160,16 @@ def test_no_call_fails_and_no_leader_is_lost_while_an_agent_is_replaced(kept):
 
 
 @pytest.mark.thorough
-def test_where_agents_share_a_store_the_new_one_comes_before_the_old_one_goes(kept, redis):
+def test_where_agents_share_a_store_the_new_one_comes_before_the_old_one_goes(kept, redis, tmp_path, monkeypatch):
     shared = {"DRIVER": "redis", "REDIS_URLS": f"redis://127.0.0.1:{redis.port}", "THREADS": 2}
     agent = kept(**shared).start()
     steady = Steady(agent)
     try:
-        for _ in range(RESTARTS):
+        for restart in range(RESTARTS):
+            systemd = Systemd(tmp_path / str(restart))
+            monkeypatch.setenv("NOTIFY_SOCKET", str(tmp_path / str(restart)))
             fresh = kept(sockets=agent.sockets, GRPC_PORT=agent.grpc_port, HTTP_PORT=agent.http_port, **shared).spawn()
-            wait_for(lambda: any('"listening"' in line for line in list(fresh.log)), "the new one")  # noqa: B023
+            assert systemd.hear() == "READY=1"
             agent.stop()
             agent = fresh
         time.sleep(0.5)

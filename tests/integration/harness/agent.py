@@ -7,7 +7,7 @@ import urllib.error
 import urllib.request
 
 from harness.clock import environment as clock_environment
-from harness.ports import free_port
+from harness.ports import free_port, is_listening
 from harness.program import BUILD, PATIENCE, SANITIZER, SLOW, VARIANT, NotYet, Program, wait_for
 
 __all__ = ["BUILD", "SANITIZER", "SLOW", "VARIANT", "free_port", "wait_for"]  # passed on
@@ -74,6 +74,9 @@ class Agent(Program):
         assert self.running(), f"the agent exited with status {self.process.returncode}:\n{self.final_output()}"
         self.require_running()
         return self
+
+    def is_listening(self) -> bool:
+        return is_listening(self.http_port) and is_listening(self.grpc_port)
 
     def ready(self, path="/readyz"):
         try:

@@ -38,3 +38,9 @@ def free_port():
             except OSError:
                 continue
     raise AssertionError("no port is free")
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as probe:
+        probe.settimeout(10)
+        return probe.connect_ex(("127.0.0.1", port)) == 0

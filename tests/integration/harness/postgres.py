@@ -9,13 +9,12 @@ import os
 import pathlib
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 
 from harness import clock
-from harness.ports import free_port
+from harness.ports import free_port, is_listening
 from harness.program import BUILD, NotYet, Program, log_tails, wait_for
 
 PASSWORD = "s3cret-of-app"
@@ -74,9 +73,7 @@ class Server(Program):
         return self
 
     def is_listening(self, port: int = 0) -> bool:
-        with socket.socket() as probe:
-            probe.settimeout(10)
-            return probe.connect_ex(("127.0.0.1", port or self.port)) == 0
+        return is_listening(port or self.port)
 
     def shut_down(self, number=signal.SIGINT):
         if self.running():
