@@ -63,7 +63,6 @@ def test_the_readme_snippet_leads(bare_rig):
         assert program.ended() == 0 and bare_rig.agent.json("GET", "/election/scheduler")[0] == 404
 
 
-@pytest.mark.repetition
 def test_the_shell_example_works_on_a_secured_agent(bare_rig, pki, tmp_path):
     url = bare_rig.secure_agent(pki, AUTH_TOKENS_FILE=bare_rig.tokens_file(s3cret="candidate *"))
     (tmp_path / "bearer").write_text("\ufeffs3cret\r\n")

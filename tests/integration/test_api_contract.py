@@ -5,8 +5,6 @@ import subprocess
 
 import yaml
 
-import pytest
-
 from harness.agent import wait_for
 from harness.calls import METHODS
 from harness.electctl import Electctl
@@ -135,7 +133,6 @@ def test_a_snapshot_can_include_leaderless_elections_with_waiting_candidates(age
                 events.wait(*expected, "complete")
 
 
-@pytest.mark.repetition
 def test_openapi_limits_are_those_of_the_agent(agent, tmp_path):
     api = yaml.safe_load(agent.http("GET", "/openapi.yaml")[2])
 

@@ -136,7 +136,6 @@ def issue_intermediate(pki):
     openssl(pki, "x509 -req -in client.csr -CA team.crt -CAkey stranger.key -extfile client.ext -out member.crt")
 
 
-@pytest.mark.repetition
 def test_revoking_an_intermediate_ca_rejects_its_clients(secure, pki):  # noqa: F811
     issue_intermediate(pki)
     concatenate(pki, "chain.crt", "member.crt", "team.crt")

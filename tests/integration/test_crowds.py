@@ -102,7 +102,6 @@ def test_an_idle_connection_uses_at_most_13_kib(agent, crowd):
     assert (connect(1200) - before) / 1000 <= 13 * 1024
 
 
-@pytest.mark.repetition
 def test_who_reads_misses_nothing_when_hundreds_of_terms_end_at_once(agents, crowd, events, clock):  # noqa: F811
     agent = agents(EMBEDDED_PATH=":memory:").start()
     count, candidate, told = 500, "c" * 250, []

@@ -259,7 +259,6 @@ def test_a_hold_off_and_its_candidates_are_visible_everywhere(on, store, url, pr
         assert status == YES and re.search(r"blocked by +hold-off for ", out), out
 
 
-@pytest.mark.repetition
 def test_a_hold_off_that_only_a_long_term_causes_is_visible(on, store, url):
     agent = on("agent", url)
     assert campaign(agent, "other", "a", 1000)[1]["elected"]

@@ -271,7 +271,6 @@ def test_a_load_asks_what_was_ordered_and_leaves_nobody_elected(ctl, agent, prot
     assert ctl.json("elect", "leaders", "load")[1]["leaders"] == []
 
 
-@pytest.mark.repetition
 def test_a_load_at_a_rate_keeps_to_it_and_tells_of_a_server_that_stood_still(agent):
     """What was due meanwhile counts as late, though nobody could ask it."""
     ctl = Program()
@@ -310,7 +309,6 @@ def test_an_agent_behind_tls_that_asks_for_a_certificate(agent, tmp_path):
         proxy.stop()
 
 
-@pytest.mark.repetition
 def test_load_and_jobs_use_mutual_tls_and_the_bearer_token(secure, pki, tmp_path):  # noqa: F811
     callers = Callers(tmp_path / "tokens", worker="candidate *")
     host = f"https://localhost:{secure(AUTH_TOKENS_FILE=callers.path, TLS_CLIENT_CA=pki / 'ca.crt').start().http_port}"

@@ -114,7 +114,6 @@ def test_closing_work_keeps_its_lease_until_it_resigns(launch, clock, protocol):
     assert WARNING in warning and "alice" in warning
 
 
-@pytest.mark.repetition
 def test_a_handover_to_the_placeholder_is_a_resignation(launch):
     launcher = launch()
     client = launcher.client()

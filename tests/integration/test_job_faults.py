@@ -78,13 +78,11 @@ def test_a_failed_write_of_the_start_does_not_use_up_an_attempt(job, store, prox
     assert run.ended() == 0
 
 
-@pytest.mark.repetition
 def test_a_slow_read_does_not_shorten_the_backoff(proxy):
     proxy.delay(READ, 0.4)
     assert seconds_between_attempts(proxy, proxy) > 0.9
 
 
-@pytest.mark.repetition
 def test_a_slow_write_of_the_start_does_not_shorten_the_backoff(store, proxy):
     proxy.delay(START, 0.6)
     assert seconds_between_attempts(proxy, store) > 0.9

@@ -95,7 +95,6 @@ def test_the_monitor_learns_a_store_id_that_is_written_after_it_has_connected(ag
     clock.wait_for(lambda: monitor.metric("election_agent_store_info"), "the store ID", 10)
 
 
-@pytest.mark.repetition
 def test_a_failure_counts_although_the_only_other_replica_already_leads(agents, clock, request):
     url = postgres_for(request).url()
     agent = agents(DRIVER=None, STORE=url).start()

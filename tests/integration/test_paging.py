@@ -64,7 +64,6 @@ def test_a_group_behind_other_elections(agent):
     assert code == YES and [(member["name"], member["shards"]) for member in group["members"]] == [("ann", [0]), ("bob", [1])]
 
 
-@pytest.mark.repetition
 def test_a_new_agent_finds_all_leaders_and_jobs_on_redis(agents, redis, clock):
     add_unrelated_keys(redis)
     jobs = numbered("default/e{}", REDIS_ROWS)

@@ -19,7 +19,6 @@ def url(postgres, database):  # noqa: F811
     return postgres.url(database)
 
 
-@pytest.mark.repetition
 def test_tables_beside_a_migration_history(postgres, database, url):  # noqa: F811
     postgres.sql("CREATE SCHEMA shop; CREATE TABLE shop.flyway_schema_history (); CREATE TABLE django_migrations ()", database)
     assert problems(url) == ""
@@ -34,7 +33,6 @@ def test_own_schema_is_healthy_beside_a_migration_history(postgres, database):  
     assert job_runs(*store) and problems(*store) == ""
 
 
-@pytest.mark.repetition
 def test_write_access_for_everyone(postgres, database, url):  # noqa: F811
     postgres.sql("CREATE ROLE anon; GRANT SELECT ON ela_records TO PUBLIC", database)
     assert problems(url) == ""
@@ -49,7 +47,6 @@ def test_write_access_for_everyone(postgres, database, url):  # noqa: F811
     assert problems(url) == ""
 
 
-@pytest.mark.repetition
 def test_row_security_without_a_policy(postgres, database, url):  # noqa: F811
     postgres.sql(f"""CREATE ROLE {database} LOGIN PASSWORD '{PASSWORD}'; GRANT ALL ON ela_records, ela_epoch TO {database};
                      ALTER TABLE ela_epoch ENABLE ROW LEVEL SECURITY; CREATE POLICY owner ON ela_epoch TO app USING (true)""", database)
@@ -78,7 +75,7 @@ def test_server_that_is_only_compatible(postgres, database, url):  # noqa: F811
 
 
 @pytest.mark.parametrize("patroni", [True, pytest.param(False, marks=pytest.mark.thorough)])
-@pytest.mark.repetition
+@pytest.mark.repetition(quick="True")
 def test_logged_epoch_on_a_primary_that_has_lost_its_standby(patroni):
     warning = "this primary commits without a standby"
     with Postgres(cluster_name="main", **({"hot_standby": "on"} if patroni else {})) as server:

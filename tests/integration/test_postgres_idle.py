@@ -65,7 +65,6 @@ def test_an_idle_agent_notices_changes_without_notifications(clock, primary, on,
         after_idling(lambda: primary.sql(f"DELETE FROM {prefix}_epoch"), lambda: says(idle, "may have lost commits"), "the new epoch")
 
 
-@pytest.mark.repetition
 def test_the_standby_state_is_read_again_after_an_outage(clock, primary, on, prefix):  # noqa: F811
     """With a logged epoch table, a reconnection reloads only the elections."""
     host = Endpoint(primary)

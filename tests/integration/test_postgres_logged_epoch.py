@@ -42,7 +42,6 @@ def listed(agent):
     return status == 200 and {one["election"]: one["name"] for one in body.get("leaders", [])}
 
 
-@pytest.mark.repetition
 def test_the_manual_turns_the_holdoff_off_and_on(primary, on, prefix, clock):  # noqa: F811
     agent = on(primary.url()).start()
 

@@ -98,7 +98,6 @@ def assert_few_rejections(clock, server, seconds):
     assert max(count - counts[max(0, i - 30)] for i, count in enumerate(counts)) < 10, counts
 
 
-@pytest.mark.repetition
 def test_a_rejected_password_is_rarely_sent_and_a_changed_file_is_tried_immediately(primary, on, clock, tmp_path):  # noqa: F811
     def write(password):
         (tmp_path / "new").write_text(f"127.0.0.1:{primary.port}:app:app:{password}\n")

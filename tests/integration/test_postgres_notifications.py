@@ -106,7 +106,6 @@ def test_repeated_calls_of_a_waiting_candidate_wake_no_agent(site):
     assert listener.messages() == routine
 
 
-@pytest.mark.repetition
 def test_a_candidate_that_cannot_preempt_a_hold_stream_becomes_quiet(site):
     one, two, listener = site
     leader = Holder(one, "leader", TERM, priority=1)

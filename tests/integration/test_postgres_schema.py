@@ -155,7 +155,7 @@ def test_a_role_that_may_not_create_the_schema(postgres, database):  # noqa: F81
 
 
 @pytest.mark.parametrize("statements", ["error", pytest.param("manual", marks=pytest.mark.thorough)])
-@pytest.mark.repetition
+@pytest.mark.repetition(quick="error")
 def test_tables_are_moved_under_a_running_leader(postgres, database, on, statements):  # noqa: F811
     url = postgres.url(database)
     creator = on(url + "?schema=public", KEY_PREFIX=None).start()
@@ -192,7 +192,6 @@ def is_notified(server, name, sender, channel):
         listener.kill()
 
 
-@pytest.mark.repetition
 def test_processes_that_select_the_tables_differently_share_their_channels(postgres, database, on):  # noqa: F811
     """Release 0.2 uses the channel that is named after its key prefix."""
     url, channels = postgres.url(database), ['LISTEN "election.ela_changes"', 'LISTEN "ela_changes"']

@@ -35,7 +35,6 @@ def wait_for_replication(old, new):
     wait_for(lambda: new.sql(f"SELECT pg_last_wal_replay_lsn() >= '{position}'") == "t", "replication")
 
 
-@pytest.mark.repetition
 def test_a_silent_host_is_passed_over_before_its_login_times_out(primary, on):  # noqa: F811
     with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as two:
         silent = "".join(f"127.0.0.1:{server.getsockname()[1]}," for server in (one, two))

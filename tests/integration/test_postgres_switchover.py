@@ -58,7 +58,6 @@ def test_successor_waits_for_the_old_leader_whoever_used_the_new_database(server
     assert clock.monotonic() >= deadline
 
 
-@pytest.mark.repetition
 def test_short_lived_process_does_not_wait_for_an_abandoned_inherited_lease(server, prefix, clock):  # noqa: F811
     assert job_runs(server.url(), "--key-prefix", prefix, "--once", "--term", "10m")
     server.sql(f"DELETE FROM {prefix}_epoch")
@@ -67,7 +66,6 @@ def test_short_lived_process_does_not_wait_for_an_abandoned_inherited_lease(serv
     assert job_runs(server.url(), "--key-prefix", prefix, "--once", "--term", "10m")
 
 
-@pytest.mark.repetition
 def test_waiting_candidate_is_written_every_ten_seconds(server, on, prefix, clock):  # noqa: F811
     agent = on(server.url()).start()
     assert campaign(agent, "job", "leader", 600000)[1]["elected"]

@@ -110,7 +110,6 @@ def test_an_agent_whose_notifications_are_dropped_keeps_polling(clock, primary, 
         clock.wait_for(lambda: not listed(reader), "the resignation", 1.5)
 
 
-@pytest.mark.repetition
 def test_the_standby_state_and_a_read_only_store_use_notifications(primary, on, tap):  # noqa: F811
     wires = tap(primary), tap(primary)
     writer, agent, monitor = on(primary.url()).start(), on(wires[0].url).start(), on(wires[1].url).as_monitor().start()
@@ -133,7 +132,6 @@ def test_a_monitor_is_notified_of_a_new_store_id(primary, on, prefix, tap):  # n
     wait_for(lambda: any(message.startswith(b"A") and b"store/id" in message for message in wire.received), "the notification")
 
 
-@pytest.mark.repetition
 def test_a_repeated_wait_starts_from_the_cache_and_ends_with_a_read(clock, primary, on, tap):  # noqa: F811
     def reads(**fields):
         wire.sent.clear()

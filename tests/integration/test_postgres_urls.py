@@ -156,7 +156,6 @@ def test_server_is_verified_with_the_cas_of_the_system(tls, tmp_path, query):
     assert misnamed.returncode == 78 and "does not match host name" in misnamed.stderr
 
 
-@pytest.mark.repetition
 def test_system_cas_replace_no_configured_ca(tls, tmp_path):
     def error(query, **env):
         done = run_job(f"{tls.url()}?{query}", tmp_path, **{"SSL_CERT_FILE": tls.directory / "ca.crt", **env})
@@ -172,7 +171,6 @@ def test_system_cas_replace_no_configured_ca(tls, tmp_path):
     assert "verify failed" in error("sslmode=verify-full")
 
 
-@pytest.mark.repetition
 def test_tls_settings_of_other_drivers(tls, postgres, tmp_path):  # noqa: F811
     for query, env in [("", {"PGSSLMODE": "no-verify"}), ("?sslmode=no-verify", {}), ("?useSSL=true", {}), (f"?sslcert={tls.directory}/ca.crt", {})]:
         assert run_job(tls.url() + query, tmp_path, **env).returncode == 0
@@ -181,7 +179,6 @@ def test_tls_settings_of_other_drivers(tls, postgres, tmp_path):  # noqa: F811
     assert "verify failed" in run_job(tls.url() + "?useSSL=true", tmp_path, PGSSLMODE="verify-full", SSL_CERT_FILE=tls.directory / "other-ca.crt").stderr
 
 
-@pytest.mark.repetition
 def test_home_directory_of_another_user(tls, tmp_path):
     program = shutil.copy(BUILD / "electctl", tls.directory)  # the build directory may be private
     (tmp_path / "home").mkdir(mode=0)

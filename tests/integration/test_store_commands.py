@@ -156,7 +156,7 @@ def test_forgotten_key_prefix_is_named_and_creates_no_second_store(store):
 
 
 @pytest.mark.parametrize("store", ["postgres"], indirect=True)
-@pytest.mark.repetition
+@pytest.mark.repetition(quick="postgres")
 def test_read_only_role_can_read_but_a_read_only_database_is_an_outage(store):
     campaign(store.agent(), "job", "a", LONG)
     store.postgres.sql("ALTER ROLE reader SET default_transaction_read_only = on")
@@ -201,7 +201,7 @@ def test_watch_reports_an_outage_and_reads_the_leaders_again(store, clock):
         assert events(watch) == ["leads a", "complete", "error", "lagged", "leads a", "complete"]
 
 
-@pytest.mark.repetition
+@pytest.mark.repetition(quick="postgres")
 def test_history_shows_an_expiry_that_a_grant_replaced(store, clock):
     first, second = store.agent("first"), store.agent("second")
     campaign(first, "job", "a", TERM)
@@ -212,7 +212,7 @@ def test_history_shows_an_expiry_that_a_grant_replaced(store, clock):
     assert store.history() == [("elected", "a"), ("expired", "a"), ("elected", "b")]
 
 
-@pytest.mark.repetition
+@pytest.mark.repetition(quick="postgres")
 def test_history_of_a_step_down_names_the_previous_leader(store):
     agent = store.agent()
     for name in "a", "electctl/step-down":

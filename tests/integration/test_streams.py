@@ -109,7 +109,6 @@ def test_a_client_without_proto_files_finds_everything(channel, module, version)
 
 
 @needs_packages
-@pytest.mark.repetition
 def test_grpc_js_sees_the_same(agent):
     result = subprocess.run(["node", str(ROOT / "tests/integration/js/client.mjs"), str(ROOT / "api"), agent.grpc_target],
                             capture_output=True, text=True, timeout=60 * SLOW)

@@ -129,7 +129,6 @@ def times(file):
     return [float(line) for line in file.read_text().splitlines()] if file.exists() else []
 
 
-@pytest.mark.repetition
 def test_the_shell_example_ends_all_of_its_command_when_somebody_else_leads(agent, only_leader, tmp_path):
     job = only_leader(agent, "job", 4000, *ticks(tmp_path / "out"))
     wait_for(lambda: times(tmp_path / "out"), "the command to run")
@@ -139,7 +138,6 @@ def test_the_shell_example_ends_all_of_its_command_when_somebody_else_leads(agen
     assert agent.json("GET", "/election/job")[1]["leader"] == "two"
 
 
-@pytest.mark.repetition
 def test_the_shell_example_resigns_during_a_handover(agent, only_leader, tmp_path):
     job = only_leader(agent, "job", 4000, *ticks(tmp_path / "out"))
     wait_for(lambda: times(tmp_path / "out"), "the command to run")

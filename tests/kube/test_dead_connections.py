@@ -83,7 +83,7 @@ def test_a_watch_without_a_response_is_reported_and_retried(agent, kube, clock):
 
 
 @pytest.mark.parametrize("fault", [{"hang": True}, {"status": 429, "retry_after": 1}], ids=["queued", "throttled"])
-@pytest.mark.repetition
+@pytest.mark.repetition(quick="throttled")
 def test_replacing_the_watch_on_an_overloaded_server_leaves_the_agent_ready(agent, kube, clock, fault):
     wait_for(lambda: kube.asked(verb="watch", code=200), "the watch")
     kube.fault(name="slow", hang=True)

@@ -143,7 +143,6 @@ def test_nobody_is_named_when_no_agent_can_tell(agent, stand, clock):
     subscriber.close()
 
 
-@pytest.mark.repetition
 def test_an_elector_fails_over_to_another_agent_and_back(pair, stand, clock):
     first = stand("a", *pair)
     wait_for(first.leads, "the first to lead")

@@ -87,7 +87,6 @@ COMPILED = {
 
 @pytest.mark.parametrize("language", [pytest.param(language, marks=[] if language == "c" else pytest.mark.thorough)
                                       for language in COMPILED if language != "java" or sdk.has_jdk()])
-@pytest.mark.repetition
 def test_an_example_that_asks_tells_whether_its_pod_leads(kube, electors, tmp_path, language):
     name, compiler, command = COMPILED[language]
     subprocess.run(compiler(EXAMPLES / name, tmp_path), check=True)
