@@ -30,6 +30,7 @@ def test_a_successor_resumes_and_the_former_leader_cannot_write(rig):
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_a_rejected_checkpoint_cancels_the_lease_and_is_not_a_failure(rig, language):
     leader = rig.leader(mode="supervise")
     ask(leader, "job write", "job_started")

@@ -45,6 +45,7 @@ def test_keeps_leading_when_connections_close_and_the_proxy_dies(rig):
     rig.keeps_leading(leader)
 
 
+@pytest.mark.repetition(quick="python")
 def test_keeps_leading_through_two_restarts_of_its_agent(rig):
     rig.agent = rig.new_agent(DRIVER="embedded").start()
     leader = rig.leader(rig.agent)
@@ -54,6 +55,7 @@ def test_keeps_leading_through_two_restarts_of_its_agent(rig):
         rig.keeps_leading(leader)
 
 
+@pytest.mark.repetition(quick="python")
 def test_keeps_leading_through_responses_that_are_not_rejections(rig):
     faults = [replace(404, "<h1>Not Found</h1>"), replace(409, '{"message":"conflict"}'), replace(502, ""), replace(307, ""),
               replace(412, '{"code":"UNAVAILABLE"}'), replace(429, '{"code":"EXHAUSTED"}'), replace(400, '{"code":"STANDBY"}'),
@@ -225,6 +227,7 @@ def test_a_blocked_event_loop_sees_the_loss_immediately(rig):
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_close_hands_over_between_candidates_with_equal_names(rig, language):
     leader = rig.leader(name="host")
     follower = rig.candidate(name="host", command=sdk.adapter_command("python") if language == "java" else None)  # saves a second JVM
@@ -316,6 +319,7 @@ def test_priority_preempts_across_agents_and_languages(rig, language):
     assert preferred.expect("started")["token"] > leader.token and rig.lease()["metadata"] == "primary"
 
 
+@pytest.mark.repetition(quick="python")
 def test_priority_works_with_hold_in_both_directions(rig):
     leader = rig.leader(priority=5)
     with Events(rig.agent, rig.PATH + "/hold", "-d", json.dumps({"candidate": "holder", "term": 60000, "priority": 3})) as holder:

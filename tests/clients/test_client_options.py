@@ -56,6 +56,7 @@ def interrupted_campaign(rig, phase, *, granted, **options):
 
 
 @pytest.mark.parametrize("language, stop", STOPS)
+@pytest.mark.repetition(quick="close")
 def test_a_stopped_leader_renews_until_its_work_returns_and_then_resigns(rig, stop):
     leader = rig.leader(name=NAME, exact_name=1, mode=MODES[stop])
     leader.query("stop_delay 600000")
@@ -71,6 +72,7 @@ def test_a_stopped_leader_renews_until_its_work_returns_and_then_resigns(rig, st
 
 @with_both_phases
 @pytest.mark.parametrize("language, stop, exact_name", [(*case, 1) for case in STOPS] + [(*case, None) for case in STOPS if case[1] == "cancel"])
+@pytest.mark.repetition(quick="request")
 def test_a_stopped_waiter_disconnects_and_leaves_the_lease_alone(rig, stop, phase, exact_name):
     rig.rival_wins(NAME)
     waiter, disconnected = interrupted_campaign(rig, phase, granted=False, exact_name=exact_name, mode=MODES[stop])
@@ -103,6 +105,7 @@ def test_close_releases_an_unreceived_grant(rig, phase, exact_name):
 
 
 @with_both_names
+@pytest.mark.repetition(quick="python")
 def test_a_retried_campaign_takes_over_an_unreceived_grant_only_under_a_unique_name(rig, clock, exact_name):
     rig.proxy.faults["POST"] = [lambda exchange: (exchange.fetch(), exchange.respond(502, b""))]
     candidate = rig.candidate(name=NAME, exact_name=exact_name)
@@ -149,6 +152,7 @@ def test_a_replaced_leader_stops_and_leaves_the_new_lease_alone(rig, clock):
 
 
 @with_both_names
+@pytest.mark.repetition(quick="suffix")
 def test_a_failed_resignation_cannot_end_the_next_lease(rig, exact_name):
     """The request may still arrive, so the client campaigns only after one term, and changes its name if it can."""
     leader = rig.leader(name=NAME, exact_name=exact_name)

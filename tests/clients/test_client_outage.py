@@ -48,6 +48,7 @@ def test_each_outage_is_logged_and_has_its_own_backoff(rig):
     assert succeeded.at - failed.at >= 0.09
 
 
+@pytest.mark.repetition(quick="python")
 def test_a_run_ends_after_15_seconds_without_the_store_and_immediately_without_an_agent(rig):
     leader = rig.leader()
     rig.proxy.faults["DELETE"] = [unavailable] * 1000

@@ -129,6 +129,7 @@ def test_the_handler_of_an_event_loop_is_still_called():
 
 
 @pytest.mark.parametrize("example", ["python/elected.py", "python/hold.py", "elector/leader.py"])
+@pytest.mark.repetition(quick="elected")
 def test_an_example_without_the_library_can_terminate_its_forked_children(example):
     source = (sdk.ROOT / "examples" / example).read_text()
     handlers = re.search(r"^    signal.signal\(signal.SIGTERM.*?(?=^    try:)", source, re.M | re.S)[0]

@@ -22,6 +22,7 @@ def set_state(rig, state):
 
 
 @pytest.mark.parametrize("refusal, error", [("revocation", "HTTP 401"), pytest.param("standby", "standby", marks=pytest.mark.thorough)])
+@pytest.mark.repetition(quick="python")
 def test_a_refused_leader_stops_in_time_and_leads_again(rig, clock, refusal, error):
     """The adapter uses start(), which the same responses would end if they came before the first accepted campaign."""
     rig.agent = rig.new_agent(AUTH_TOKENS_FILE=rig.tokens_file(root="admin *", leader="candidate *")).start()

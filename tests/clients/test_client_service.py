@@ -33,6 +33,7 @@ def test_supervise_logs_a_failure_resigns_backs_off_and_leads_again(rig, languag
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_supervise_keeps_the_lease_after_the_work_returns_and_until_on_stop_returns(rig):
     leader = rig.leader(mode="supervise", on_stop="wait")
     ask(leader, "return", "stopped")
@@ -108,6 +109,7 @@ def test_the_lease_is_checked_immediately_before_the_work(rig):
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_if_leader_skips_on_a_follower_and_holds_the_lease_on_the_leader(rig):
     rig.rival_wins()
     candidate = rig.candidate(mode="idle")

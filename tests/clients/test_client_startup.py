@@ -14,6 +14,7 @@ CLOSED = "not campaigning because close was called"
 
 
 @with_asyncio
+@pytest.mark.repetition(quick="python")
 def test_a_job_at_startup_waits_for_the_first_campaign_and_a_closed_election_is_reported(rig):
     rig.proxy.faults["POST"] = [delay(lambda: time.sleep(0.1))]
     candidate = rig.candidate(mode="none")

@@ -18,6 +18,7 @@ def waiting(agent):
 
 
 @pytest.mark.parametrize("options", [{}, pytest.param({"name": "worker", "exact_name": 1}, marks=pytest.mark.thorough)], ids=["unique", "exact"])
+@pytest.mark.repetition(quick="python")
 def test_close_withdraws_a_waiting_campaign(rig, options):
     rig.proxy.default = linger
     rig.rival_wins()

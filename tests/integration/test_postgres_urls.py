@@ -124,6 +124,7 @@ def test_unknown_parameters_are_ignored_with_a_warning(postgres, on, prefix):  #
     ("ApplicationName=shop?schema=election", "contains another parameter", "application_name"),
     ("currentSchema=election&schema=public", "more than once", "schema"),
     ("options=-csearch_path=election&schema=public", "more than once", "schema")])
+@pytest.mark.repetition(quick="currentSchema")
 def test_schema_without_effect_is_reported(postgres, on, prefix, query, warning, parameter):  # noqa: F811
     agent = on("jdbc:" + postgres.url() + "?" + query).start()
     warnings = [event for event in agent.events() if "parameter" in event]
@@ -146,6 +147,7 @@ def run_job(store, home, **env):
 
 @pytest.mark.parametrize("query", ["sslmode=verify-full", "sslaccept=strict", "sslrootcert=system", "sslmode=require&sslrootcert=system",
                                    "sslmode=require&sslfactory=org.postgresql.ssl.DefaultJavaSSLFactory"])
+@pytest.mark.repetition(quick="verify-full")
 def test_server_is_verified_with_the_cas_of_the_system(tls, tmp_path, query):
     store = f"{tls.url()}?{query}"
     trusted = run_job(store, tmp_path, SSL_CERT_FILE=tls.directory / "ca.crt")

@@ -79,7 +79,7 @@ def settled_pair(agents, servers, clock, loss):
 
 # A new process cannot tell an empty server from a new deployment; see "Split brain" in docs/stores/redis-hosted.md.
 @pytest.mark.parametrize("loss, rival_agent", [*((loss, "settled") for loss in LOSSES), (evict, "new"), (restart_from_snapshot, "new")])
-@pytest.mark.repetition(quick="settled")
+@pytest.mark.repetition(quick="flush-settled")
 def test_the_holdoff_alone_protects_a_lost_lease(agents, servers, clock, loss, rival_agent):
     """The leader's agent is gone, so nothing restores the lease."""
     node, hers, his = settled_pair(agents, servers, clock, loss)

@@ -32,6 +32,7 @@ def rejections(agent, what="request"):
 
 
 @pytest.mark.parametrize("in_use, leaked", [(0, 50), (40, 13)])
+@pytest.mark.repetition(quick="embedded")
 def test_a_leak_leaves_room_for_other_kinds(store, agents, teams, in_use, leaked):
     agent = agents(AUTH_TOKENS_FILE=teams.path, LIMIT_ELECTIONS=50, **store).start()
 

@@ -393,6 +393,7 @@ def test_without_a_cluster_the_agent_ends_and_says_why(agents, kube, tmp_path):
 # --- faults in the steady state ---
 
 @pytest.mark.parametrize("fault", ["frozen watch", "hang", "compaction"])
+@pytest.mark.repetition(quick="hang")
 def test_a_settled_agent_that_missed_the_renewals_refuses_a_rival(agents, kube_servers, clock, fault):
     """By its own view, the lease at `stale` has expired."""
     kube = kube_servers(tokens={"healthy": "healthy", "stale": "stale"})
