@@ -76,7 +76,7 @@ class Agent(Program):
         return self
 
     def is_listening(self) -> bool:
-        return is_listening(self.http_port) and is_listening(self.grpc_port)
+        return all(is_listening(int(port)) for port in (self.http_port, self.grpc_port, self.settings.get("ADMIN_PORT")) if port)
 
     def ready(self, path="/readyz"):
         try:
