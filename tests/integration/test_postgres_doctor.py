@@ -75,7 +75,6 @@ def test_server_that_is_only_compatible(postgres, database, url):  # noqa: F811
 
 
 @pytest.mark.parametrize("patroni", [True, pytest.param(False, marks=pytest.mark.thorough)])
-@pytest.mark.repetition(quick="True")
 def test_logged_epoch_on_a_primary_that_has_lost_its_standby(patroni):
     warning = "this primary commits without a standby"
     with Postgres(cluster_name="main", **({"hot_standby": "on"} if patroni else {})) as server:

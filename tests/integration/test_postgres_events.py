@@ -31,7 +31,6 @@ def leader(make_agent, url):
 
 
 @pytest.mark.parametrize("hosts", ["one", pytest.param("two", marks=pytest.mark.thorough)])
-@pytest.mark.repetition(quick="one")
 def test_the_session_outlives_sql_errors_when_no_connection_is_free(on, prefix, clock, hosts):  # noqa: F811
     """These are the errors of a locked table. The server's timeouts do not follow the test clock, so a trigger raises them."""
     with Postgres() as server, socket.socket() as closed:
@@ -80,7 +79,6 @@ def test_a_clash_of_prepared_statements_turns_preparation_off(postgres, on, pref
 
 
 @pytest.mark.parametrize("revoked", [REVOKED, pytest.param(["FUNCTION pg_show_all_settings"], marks=pytest.mark.thorough)], ids=["views", "function"])
-@pytest.mark.repetition(quick="views")
 def test_revoked_catalogs_do_not_prevent_startup(postgres, on, prefix, revoked):  # noqa: F811
     postgres.sql(f"CREATE DATABASE {prefix} OWNER app")
     postgres.sql("".join(f"REVOKE ALL ON {name} FROM PUBLIC;" for name in revoked) + "CREATE SCHEMA staging AUTHORIZATION app", prefix)

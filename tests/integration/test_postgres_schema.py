@@ -155,7 +155,6 @@ def test_a_role_that_may_not_create_the_schema(postgres, database):  # noqa: F81
 
 
 @pytest.mark.parametrize("statements", ["error", pytest.param("manual", marks=pytest.mark.thorough)])
-@pytest.mark.repetition(quick="error")
 def test_tables_are_moved_under_a_running_leader(postgres, database, on, statements):  # noqa: F811
     url = postgres.url(database)
     creator = on(url + "?schema=public", KEY_PREFIX=None).start()

@@ -16,7 +16,6 @@ Servers = Callable[..., list[Server]]
 
 
 @pytest.mark.parametrize("topology", ["single", *(pytest.param(t, marks=pytest.mark.thorough) for t in ("quorum", "sharding", "cluster"))])
-@pytest.mark.repetition(quick="single")
 def test_readers_wait_for_the_layout(agents: Agents, servers: Servers, request: pytest.FixtureRequest, topology: str) -> None:  # noqa: F811
     nodes = make_cluster(servers) if topology == "cluster" else servers({"single": 1, "quorum": 3, "sharding": 2}[topology])
     url, mode = (",".join(node.url for node in nodes), "single") if topology == "quorum" else (nodes[0].url, topology)

@@ -156,7 +156,6 @@ def test_forgotten_key_prefix_is_named_and_creates_no_second_store(store):
 
 
 @pytest.mark.parametrize("store", ["postgres"], indirect=True)
-@pytest.mark.repetition(quick="postgres")
 def test_read_only_role_can_read_but_a_read_only_database_is_an_outage(store):
     campaign(store.agent(), "job", "a", LONG)
     store.postgres.sql("ALTER ROLE reader SET default_transaction_read_only = on")

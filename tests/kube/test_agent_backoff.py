@@ -106,7 +106,6 @@ def requests_under_load(agent, kube, clock, seconds):
     pytest.param({"close": True}, marks=pytest.mark.thorough),
     pytest.param({"status": 500, "verb": "update"}, marks=pytest.mark.thorough),
 ], ids=str)
-@pytest.mark.repetition(quick="503")
 def test_a_failing_api_server_gets_no_more_requests_than_a_healthy_one(agent, kube, clock, fault):
     normal = requests_under_load(agent, kube, clock, 5)
     for _ in range(2):
