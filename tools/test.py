@@ -248,8 +248,10 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
 def lint(quick: bool) -> Counts:
     if quick and not (has_program("git") and (ROOT / ".git").exists() and has_module("yaml") and has_module("google.protobuf")):
         return count_skip("lint", "quick checks", "the lint checks need a git checkout, python3-yaml and python3-protobuf")
+    # At idle priority, the quick checks would outlast the tests on a busy machine.
+    command = ["tools/lint.sh", "quick"] if quick else [*IDLE, "tools/lint.sh"]
     # `make lint` sets no limit for the analyzer.
-    result = run([*IDLE, "tools/lint.sh", *(["quick"] if quick else [])], {"TIDY_NODES": "10000", **os.environ}, IDLE_SILENCE_S)
+    result = run(command, {"TIDY_NODES": "10000", **os.environ}, IDLE_SILENCE_S)
     match = re.search(r"^lint: (\d+) passed, (\d+) failed\n\Z", result.stdout, re.M)
     counts = Counts(int(match[1]), int(match[2])) if match else Counts(failed=1)
     if result.returncode != 0:
