@@ -65,14 +65,18 @@ def test_the_leader_replaces_a_checkpoint_from_a_host_with_a_wrong_clock(agents,
     ("7 1 b", 5, "7 2", False),  # the writer read the later checkpoint, but a later leader holds the lease
     (None, 5, "7 2", False),  # the same, and the later leader has resigned
     ("9 1 b", 7, "7 2", False),  # a later leader holds the lease, and has not written yet
+    (None, 7, "7 2", False),  # the lease has ended, and any later leader has left without writing
+    ("5 1 a", 7, "7 2", False),  # the node has missed the writer's lease, and may have missed its end
     ("5 1 a", 5, "7 2", True),
+    ("7 1 b", 7, "7 2", True),
+    (None, 0, "7 2", True),  # a third-party agent's lease has no token
 ])
 def test_redis_rejects_the_checkpoint_of_a_former_leader(redis, tenure, writer, version, accepted):
     script = "local call = redis.call\n" + (pathlib.Path(__file__).parents[2] / "src/store/redis/schema/scripts/checkpoint.lua").read_text()
     redis.call("SET", "checkpoint", "7 1 stored")
     if tenure:
         redis.call("SET", "tenure", tenure)
-    with contextlib.nullcontext() if accepted else pytest.raises(Exception, match="a newer lease or checkpoint exists"):
+    with contextlib.nullcontext() if accepted else pytest.raises(Exception, match="the lease has ended, or a newer checkpoint exists"):
         redis.call("EVAL", script, 2, "checkpoint", "tenure", f"{version} written", writer)
     assert redis.call("GET", "checkpoint") == (f"{version} written" if accepted else "7 1 stored")
 

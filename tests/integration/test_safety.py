@@ -86,7 +86,7 @@ def test_a_former_leader_cannot_write_a_checkpoint_before_its_successor_has_writ
     """The agent checks the lease first. The script's own check covers a lease that changes after that."""
     script = pathlib.Path(__file__).parents[2] / "src/store/redis/schema/scripts/checkpoint.lua"
     redis.call("MSET", "checkpoint", "5 1 stored", "tenure", "7 1 b")
-    with pytest.raises(Exception, match="a newer lease or checkpoint exists"):
+    with pytest.raises(Exception, match="the lease has ended, or a newer checkpoint exists"):
         redis.call("EVAL", "local call = redis.call\n" + script.read_text(), 2, "checkpoint", "tenure", "5 2 late", 5)
     assert redis.call("GET", "checkpoint") == "5 1 stored"
 

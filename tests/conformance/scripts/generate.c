@@ -128,7 +128,7 @@ static void generate_arguments(struct script_test *test, const struct keys *keys
         break;
     case QUORUM_RENEW:
         c->owner = chance(test, 20) ? stored.owner : any_owner(test);
-        c->exact = test->wire.single_node && chance(test, 40);
+        c->exact = chance(test, 40);
         break;
     case QUORUM_REPAIR:
         c->token = chance(test, 20) ? 0 : chance(test, 50) ? stored.token : new_token(test, keys);

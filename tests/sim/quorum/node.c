@@ -362,8 +362,8 @@ static void run_repair(struct call *call)
     enum mutation mutation = call->sim->mutation;
     bool own = call->keys->lease == call->flight->candidate;
     bool same = call->t != NULL && own && call->t->claim.token == c->token;
-    bool lower = (call->t != NULL && call->t->claim.token < c->token) ||
-                 (call->t == NULL && (own || mutation == MUTATION_FORCE_OVER_BARE));
+    bool replaceable = call->t != NULL ? c->force && call->t->claim.token < c->token
+                                       : own || (c->force && mutation == MUTATION_FORCE_OVER_BARE);
     const struct quorum_marker *marker = &call->self->memory.marker;
     const struct quorum_hello *hello = &call->flight->conn->hello;
     bool very_nonce = c->force && c->nonce != 0 && quorum_marker_matches(marker, hello->run_id, c->nonce);
@@ -380,7 +380,7 @@ static void run_repair(struct call *call)
     } else if (f > c->token && mutation != MUTATION_REPAIR_ABOVE_FENCE) {
         call->r->result = QUORUM_LOW;
         call->r->fence = call->f;
-    } else if (call->keys->lease != NOBODY && !same && !(c->force && lower)) {
+    } else if (call->keys->lease != NOBODY && !same && !replaceable) {
         call->r->result = QUORUM_OTHER;
     } else if (call->amnesiac && !very_nonce) {
         call->r->result = QUORUM_RECOVERING;
@@ -402,7 +402,8 @@ static void run_undo(struct call *call)
     bool named = tenure->exists && tenure->name == call->keys->lease;
     bool brief = call->keys->lease_expires_ms - call->now_ms <= c->term_ms;
     bool ours = (!named && brief) || call->sim->mutation == MUTATION_UNDO_BY_NAME;
-    for (unsigned i = 0; i < c->n_tried && named && !ours; i++) {
+    bool committed = call->t != NULL || (named && call->sim->mutation == MUTATION_UNDO_AFTER_FOREIGN);
+    for (unsigned i = 0; i < c->n_tried && committed && !ours; i++) {
         ours = tenure->claim.token == c->tried[i].token &&
                quorum_owner_equal(tenure->claim.owner, c->tried[i].owner);
     }
@@ -418,11 +419,27 @@ static void run_undo(struct call *call)
     }
 }
 
+/* As forget_replaced() in resign.lua. */
+static void forget_replaced(struct call *call)
+{
+    const struct quorum_command *c = call->c;
+    struct tenure_key *grant = &call->keys->grant;
+    for (unsigned i = 0; i < grant->n_replaced; i++) {
+        struct replaced_lease *saved = &grant->replaced[i];
+        if (saved->name == call->flight->candidate && (c->token == 0 || saved->claim.token == c->token) &&
+            (c->owner.clock == 0 || quorum_owner_equal(saved->claim.owner, c->owner))) {
+            *saved = (struct replaced_lease){.name = NOBODY};
+            grant->n_replaced = i + 1;
+        }
+    }
+}
+
 static void run_resign(struct call *call)
 {
     const struct quorum_command *c = call->c;
-    bool theirs = call->keys->lease != call->flight->candidate && call->t == NULL;
-    if (theirs && c->force && c->token != 0) {
+    bool skips =
+        call->keys->lease == call->flight->candidate && call->sim->mutation == MUTATION_RESIGN_SKIPS_OWN;
+    if (call->t == NULL && !skips && c->force && c->token != 0) {
         raise_fence(call, c->token + 1, call->now_ms);
     }
     if (call->keys->lease == NOBODY) {
@@ -434,6 +451,9 @@ static void run_resign(struct call *call)
     bool owner_fits = c->owner.clock == 0 || quorum_owner_equal(seen.owner, c->owner) || any;
     bool token_fits = c->token == 0 || seen.token == c->token || any;
     if (call->keys->lease != call->flight->candidate || !owner_fits || !token_fits) {
+        if (call->t != NULL && call->sim->mutation != MUTATION_RESIGN_KEEPS_SAVED) {
+            forget_replaced(call);
+        }
         call->r->result = QUORUM_NO;
         reply_holder(call);
         return;

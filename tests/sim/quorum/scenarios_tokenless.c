@@ -122,3 +122,36 @@ void s27_failed_claim_spares_an_earlier_lease(struct stage *stage)
     stage_run(stage, LONG_MS);
     EXPECT(stage, stage_said(campaign, EA_UNAVAILABLE) && stage_lease_on(stage, 0) == L);
 }
+
+/* The claim commits an earlier lease on one node and fails elsewhere. A later SET on that node gets no reply (I10). */
+void s27_lost_reservation_spares_an_earlier_lease(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    stage_set_lease(stage, 0, L);
+    sim->nodes[0].memory.keys[0].lease_expires_ms += TERM_MS; /* a foreign renewal */
+    const struct ask *campaign = stage_campaign(stage, 0, L, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_run(stage, 3);
+    sim->nodes[1].failing_until = sim->nodes[2].failing_until = sim->now + TERM_MS * US_PER_MS;
+    stage_run(stage, 3);
+    EXPECT(stage, node_tenure(sim, 0, 0) != NULL);
+    stage_hold_answers(stage, 0);
+    stage_run(stage, TIMEOUT_MS);
+    network_cut(sim, 0, 0, 0);
+    stage_run(stage, TIMEOUT_MS);
+    EXPECT(stage, stage_said(campaign, EA_UNAVAILABLE) && stage_lease_on(stage, 0) == L);
+}
+
+/* A foreign agent renews a claim that has reached one node, and the campaign's undo arrives afterward (I10). */
+void s27_undo_spares_a_foreign_renewal(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    (void)stage_campaign(stage, 0, L, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_hold(stage, 0, 1);
+    stage_hold(stage, 0, 2);
+    stage_run(stage, 10);
+    EXPECT(stage, node_tenure(sim, 0, 0) != NULL && node_foreign_step(sim, 0, 0, 2, L, TERM_MS));
+    stage_run(stage, TIMEOUT_MS + 20);
+    EXPECT(stage, stage_lease_on(stage, 0) == L);
+}

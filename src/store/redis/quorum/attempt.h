@@ -45,6 +45,7 @@ struct attempt_slot {
      * true if the candidate had a lease on this node before the attempt; such a lease is never undone (I10)
      */
     bool had_earlier_lease;
+    bool is_reserved; /* a SET of this attempt is known to have written the lease */
     /*
      * True if the lease was sent to this node to repair a missing copy. restore.c clears the flag if the
      * repair fails.

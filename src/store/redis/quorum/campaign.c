@@ -112,6 +112,7 @@ static void send_set(struct quorum *q, struct attempt *a, struct attempt_slot *s
      */
     if (ready) {
         cmd->term_ms = reservation_ms(q, a);
+        s->is_reserved = s->is_reserved && s->written != WRITE_NONE;
         s->written_before = s->written;
         s->written = WRITE_POSSIBLE;
     }
@@ -131,7 +132,8 @@ static void send_claim(struct quorum *q, struct attempt *a, struct attempt_slot 
     }
     HOLDS(q, I8, a->n_tried > 0 && a->tried[a->n_tried - 1].token == a->claim.token);
     s->written_before = s->written;
-    /* I10: where this attempt has set nothing, the claim can succeed only on a lease that it must not undo */
+    /* I10: without a confirmed reservation, the claim may commit an earlier lease, which must not be undone */
+    s->had_earlier_lease |= !s->is_reserved;
     s->written = s->had_earlier_lease || s->written == WRITE_NONE ? WRITE_NONE : WRITE_POSSIBLE;
     attempt_command(a, s, QUORUM_CLAIM, a->deadline)->expect = s->expect;
     attempt_send(q, a, s);
@@ -151,8 +153,10 @@ static void send_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
      * removes it soon.
      */
     cmd->term_ms = s->written == WRITE_POSSIBLE ? 0 : reservation_ms(q, a);
-    cmd->n_tried = a->n_tried;
-    for (unsigned i = 0; i < a->n_tried; i++) {
+    /* A claim that has committed an earlier lease must stay, even if a later SET needs this undo. */
+    cmd->n_tried =
+        s->had_earlier_lease && !q->faults.undo_earlier_lease && !q->faults.undo_adopted ? 0 : a->n_tried;
+    for (unsigned i = 0; i < cmd->n_tried; i++) {
         cmd->tried[i] = a->tried[i];
     }
     attempt_send_uncounted(q, a, s);
@@ -198,6 +202,7 @@ static void record_set(struct quorum *q, struct attempt *a, struct attempt_slot 
         s->written = WRITE_CONFIRMED;
         s->has_own_lease = true;
         s->had_earlier_lease = false;
+        s->is_reserved = true;
         break;
     case QUORUM_NAME:
         s->name_hash = attempt_hash_name(q, reply->name);
@@ -232,7 +237,6 @@ static void record_claim(struct quorum *q, struct attempt *a, struct attempt_slo
         s->seen = s->expect;
         s->fence = s->cmd.token;
         s->has_own_lease = true;
-        s->had_earlier_lease |= s->written == WRITE_NONE;
         s->written = s->had_earlier_lease ? WRITE_NONE : WRITE_CONFIRMED;
         break;
     case QUORUM_NO:
@@ -341,13 +345,15 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
     }
     /*
      * If the response cannot be delivered, the agent resigns the grant that lease.version identifies. That
-     * resignation is unsafe in two cases:
+     * resignation is unsafe in three cases:
      *  - Another request shares the lease.
      *  - The candidate may already have been leading through a third-party agent.
+     *  - This attempt adopted its own earlier claim, which another agent may have delivered in between (I29).
      *
-     * In both cases, return a version that matches no lease, so that the resignation has no effect.
+     * In these cases, return a version that matches no lease, so that the resignation has no effect.
      */
-    if (share_win(q, a, token) || (claimed && was_leading)) {
+    bool adopted_own_claim = !claimed && !request->renewed && !q->faults.release_adopted;
+    if (share_win(q, a, token) || (claimed && was_leading) || adopted_own_claim) {
         request->lease.version = (struct lease_version){.at = 1};
     }
     campaign_queue_leave(q, a);

@@ -29,7 +29,17 @@ struct quorum;
     FAULT(claim_all_at_once)   /* bug: a claim replaces a grant that may still reach a majority */   \
     FAULT(undo_before_reply)   /* bug: the undo for an unresponsive node is dropped */               \
     FAULT(refill_unchecked)    /* bug: a renewal rewrites a missing lease despite a higher token */  \
-    FAULT(restore_tokens_only) /* bug: a restore removes a lease that no token identifies */         \
+    FAULT(undo_earlier_lease)  /* bug: the undo of a lost SET removes an earlier lease */            \
+    FAULT(release_adopted)     /* bug: an agent releases an earlier claim that it has adopted */     \
+    FAULT(adopt_old_data)      /* bug: a campaign adopts a lease from recovering nodes */            \
+    FAULT(renew_old_data)      /* bug: a renewal takes any token from recovering nodes */            \
+    FAULT(trust_old_fence)     /* bug: the fence of a recovering node proves that a lease ended */   \
+    FAULT(remove_unverified)   /* bug: a restore removes a lease although no other is active */      \
+    FAULT(trust_placeholder)   /* bug: a node rejoins with a placeholder instead of waiting */       \
+    FAULT(new_term_waits)      /* bug: a new term waits for the running verification */              \
+    FAULT(renewal_claims)      /* bug: a renewal gives an uncommitted node a new token */            \
+    FAULT(uncommitted_absent)  /* bug: a resignation takes its uncommitted lease for none */         \
+    FAULT(rejoin_without_data) /* bug: a node rejoins before checkpoints and options are copied */   \
     FAULT(holdoff_one_term)    /* bug: the hold-off after a failover lasts one term, not two */      \
     FAULT(holdoff_adopts)      /* bug: a former leader's campaign can win during a hold-off */       \
     FAULT(holdoff_no_request)  /* bug: the hold-off ignores the requested term */                    \

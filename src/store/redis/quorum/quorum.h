@@ -129,6 +129,12 @@ struct quorum_hooks {
      * node. The hook may replace request->reason with a text that lives as long as the request.
      */
     void (*failed)(void *arg, struct election_request *request, const struct quorum_node_report *nodes);
+    /*
+     * Optional. Copies everything besides leases to a recovering node, from the nodes in the bit mask `sources`.
+     * It is called repeatedly, and the node rejoins once it returns true. A new `nonce` means that the node
+     * has lost data again. The hook must not call back into the quorum.
+     */
+    bool (*copy_data)(void *arg, unsigned node, uint64_t nonce, uint32_t sources);
     void *arg;
 };
 

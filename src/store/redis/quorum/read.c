@@ -71,13 +71,8 @@ static bool has_no_leader(const struct quorum *q, const struct attempt *a)
     unsigned max_count = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        /*
-         * A recovering node may have lost the leader's lease. Its reply counts only if it shows a lease with
-         * a token, because a lease without one may have been set after the loss.
-         */
-        bool is_reliable = slot_is_current(a, s) &&
-                           ((s->result == QUORUM_NAME && (s->seen.token != 0 || !s->was_recovering)) ||
-                            (s->result == QUORUM_NONE && !s->was_recovering));
+        bool is_reliable = slot_is_current(a, s) && !s->was_recovering &&
+                           (s->result == QUORUM_NAME || s->result == QUORUM_NONE);
         n_reliable += is_reliable ? 1 : 0;
         unsigned n = count_name(q, a, s->name_hash);
         if (is_reliable && n > max_count) {

@@ -3,8 +3,9 @@
  * token. After the response, the lease is copied to the nodes that lack it. Two cases need a second step
  * before the response:
  *
- *  - After restarts, only a minority may still hold the lease. The renewal then writes the lease to ready
- *    nodes that have none (a refill) to reach a majority. It skips nodes that have seen a higher token.
+ *  - Only a minority may hold the token, after restarts or while the campaign's claims are still in flight.
+ *    The renewal then writes it to ready nodes that lack it (a refill) to reach a majority. It skips nodes
+ *    that have seen a higher token.
  *  - The lease has no token if a third-party election agent granted or extended it. The renewal then
  *    writes a new token.
  */
@@ -61,16 +62,21 @@ static void renew_record(struct quorum *q, struct attempt *a, struct attempt_slo
 struct renew_counts {
     /* ready nodes that hold the expected token with this attempt as its owner, including refilled ones */
     unsigned holding;
-    unsigned refilling;  /* nodes to which the missing lease is being written */
-    unsigned refillable; /* ready nodes that have no lease and have seen no token above a->expected_token */
-    unsigned missing;    /* ready nodes without a lease */
-    unsigned pending;    /* nodes that have not replied to RENEW yet */
+    unsigned refilling;   /* nodes to which the missing lease is being written */
+    unsigned refillable;  /* ready nodes that lack a token and have seen none above a->expected_token */
+    unsigned uncommitted; /* refillable nodes that hold the leader's lease */
+    unsigned accepted;    /* those of them whose fence is the expected token */
+    unsigned refills;     /* nodes to which a refill was sent, whatever its result */
+    unsigned missing;     /* ready nodes without a lease */
+    unsigned pending;     /* nodes that have not replied to RENEW yet */
 };
 
 static bool is_refillable(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
     bool ready = !s->was_recovering || q->faults.count_recovering;
-    return slot_is_current(a, s) && s->result == QUORUM_MISSING && ready && s->refill == REFILL_NONE &&
+    bool lacks_token =
+        s->result == QUORUM_MISSING || (s->result == QUORUM_UNCOMMITTED && !q->faults.renewal_claims);
+    return slot_is_current(a, s) && lacks_token && ready && s->refill == REFILL_NONE &&
            (s->fence <= a->expected_token || q->faults.refill_unchecked);
 }
 
@@ -83,7 +89,11 @@ static struct renew_counts count_replies(const struct quorum *q, const struct at
         bool ready = !s->was_recovering || q->faults.count_recovering;
         counts.refilling += is_refilling ? 1 : 0;
         counts.pending += s->in_flight && !is_refilling ? 1 : 0;
+        bool is_uncommitted = is_refillable(q, a, s) && s->result == QUORUM_UNCOMMITTED;
         counts.refillable += is_refillable(q, a, s) ? 1 : 0;
+        counts.uncommitted += is_uncommitted ? 1 : 0;
+        counts.accepted += is_uncommitted && s->fence == a->expected_token ? 1 : 0;
+        counts.refills += s->refill != REFILL_NONE ? 1 : 0;
         counts.missing +=
             slot_is_current(a, s) && ready && s->result == QUORUM_MISSING && s->refill != REFILL_DONE ? 1 : 0;
         counts.holding +=
@@ -148,6 +158,17 @@ static bool client_token_is_current(const struct quorum *q, const struct attempt
                  : 0;
     }
     return client_token == 0 || n >= q->majority;
+}
+
+/*
+ * Returns true if the renewal may give the lease a new token. A concurrent resignation of the old token would
+ * miss the new one, so the client's token is replaced only if a third-party agent can have removed it (I30).
+ */
+static bool may_replace_token(const struct quorum *q, const struct attempt *a,
+                              const struct renew_counts *counts)
+{
+    bool is_removed = q->options.has_foreign_agents && counts->holding == 0;
+    return q->faults.renewal_claims || (counts->refills == 0 && (a->request->token == 0 || is_removed));
 }
 
 /*
@@ -303,13 +324,16 @@ static void evaluate_without_quorum(struct quorum *q, struct attempt *a, const s
                                     const struct quorum_reply *reply)
 {
     struct renew_counts counts = count_replies(q, a);
-    bool has_holder = counts.holding >= 1 && a->expected_token != 0;
+    /* A slot migration can separate a lease from its token on every node. The fence still confirms the token. */
+    bool is_separated = !q->options.has_foreign_agents && a->request->token != 0 && counts.accepted > 0 &&
+                        counts.uncommitted >= q->majority;
+    bool has_holder = (counts.holding >= 1 || is_separated) && a->expected_token != 0;
     if (has_holder && counts.refillable > 0 &&
         counts.holding + counts.refilling + counts.refillable >= q->majority) {
         refill(q, a);
         return;
     }
-    if (claim_is_allowed(q, a) && client_token_is_current(q, a)) {
+    if (may_replace_token(q, a, &counts) && claim_is_allowed(q, a) && client_token_is_current(q, a)) {
         claim_uncommitted(q, a);
         return;
     }

@@ -14,11 +14,12 @@ void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_RENEW, a->deadline);
     cmd->token = 0;
     /*
-     * In a single-node deployment, set `exact`, which makes RENEW fail if the node is recovering. Another
-     * agent may have started a hold-off and restored an outdated lease. Without `exact`, this agent could
-     * mistake that lease for the current one (I27).
+     * `exact` makes RENEW fail on a recovering node, which may hold a lease that has ended. A campaign must
+     * neither adopt nor extend that lease (I4). On a single node, another agent may have restored it during
+     * a hold-off that this agent has not noticed, so a renewal must not mistake it for the current one (I27).
      */
-    cmd->exact = q->n == 1 && (a->ops == &campaign_ops || node_state(&q->nodes[0]) == QUORUM_NODE_READY);
+    bool is_campaign = a->ops == &campaign_ops && (q->n == 1 || !q->faults.adopt_old_data);
+    cmd->exact = is_campaign || (q->n == 1 && node_state(&q->nodes[0]) == QUORUM_NODE_READY);
     attempt_send(q, a, s);
 }
 
@@ -92,6 +93,22 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
     }
 }
 
+/*
+ * Returns true if a recovering node counts for `token`, although its data may be old (I4). Either the client
+ * has confirmed that token, or every node has replied and none holds a later one.
+ */
+static bool is_corroborated(const struct quorum *q, const struct attempt *a, uint64_t token)
+{
+    bool is_latest = true;
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct attempt_slot *s = &a->slots[i];
+        bool has_result =
+            s->result != QUORUM_FAILED && s->result != QUORUM_DROPPED && s->result != QUORUM_LOST;
+        is_latest = is_latest && slot_is_current(a, s) && has_result && s->seen.token <= token;
+    }
+    return token == a->request->token || is_latest || q->faults.renew_old_data || q->faults.adopt_old_data;
+}
+
 static bool holds_token(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s,
                         uint64_t token)
 {
@@ -99,6 +116,7 @@ static bool holds_token(const struct quorum *q, const struct attempt *a, const s
         return true;
     }
     return slot_is_current(a, s) && s->result == QUORUM_OK && s->seen.token == token &&
+           (!s->was_recovering || is_corroborated(q, a, token)) &&
            (quorum_owner_equal(s->seen.owner, a->claim.owner) || q->faults.any_owner_counts);
 }
 
@@ -117,12 +135,14 @@ uint64_t renew_round_best_token(const struct quorum *q, const struct attempt *a,
     *count = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        if (!slot_is_current(a, s) || s->result != QUORUM_OK) {
+        bool is_refilled = s->refill == REFILL_DONE;
+        if (!is_refilled && (!slot_is_current(a, s) || s->result != QUORUM_OK)) {
             continue;
         }
-        unsigned n = renew_round_count(q, a, s->seen.token);
-        if (n > *count || (n == *count && s->seen.token > best)) {
-            best = s->seen.token;
+        uint64_t token = is_refilled ? a->expected_token : s->seen.token;
+        unsigned n = renew_round_count(q, a, token);
+        if (n > *count || (n == *count && token > best)) {
+            best = token;
             *count = n;
         }
     }

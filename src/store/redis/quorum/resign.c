@@ -98,17 +98,18 @@ static bool is_fenced(const struct attempt *a, const struct attempt_slot *s)
  *
  *  - The node has no lease.
  *  - The node has deleted the lease, but still accepts its token.
- *  - The node has another candidate's lease, without a token.
+ *  - The node has a lease without a token. If it is the candidate's, its claim may still be in flight.
  */
 static bool force_raises_fence(const struct attempt *a, const struct attempt_slot *s)
 {
-    bool other_is_uncommitted = s->result == QUORUM_NO && !s->has_own_lease && s->seen.token == 0;
-    return s->result == QUORUM_NONE || other_is_uncommitted || (s->result == QUORUM_OK && !is_fenced(a, s));
+    bool is_uncommitted = s->result == QUORUM_NO && s->seen.token == 0;
+    return s->result == QUORUM_NONE || is_uncommitted || (s->result == QUORUM_OK && !is_fenced(a, s));
 }
 
 /*
  * Returns true if no REPAIR command can write the resigned lease back to this node. Either the node rejects
- * the resigned token, or it holds a lease with a higher token.
+ * the resigned token, or it holds a lease with a higher token. If that lease is from a handover, RESIGN has
+ * removed the copy of the resigned lease that a rollback would put back.
  *
  * A lease without a token gives no such protection. If it is the resigning candidate's lease, it can still
  * receive a token. If it is another candidate's lease, it can be rolled back.
@@ -142,9 +143,14 @@ static struct resign_counts count_replies(const struct quorum *q, const struct a
                                       s->seen.token == a->expected_token && a->expected_token != 0
                                   ? 1
                                   : 0;
-        /* A recovering node may have lost the lease, so its reply does not show that there was none. */
-        counts.not_found +=
-            (s->result == QUORUM_NONE || s->result == QUORUM_NO) && !s->was_recovering ? 1 : 0;
+        /*
+         * A recovering node may have lost the lease, so its reply does not show that there was none. The
+         * candidate's uncommitted lease can still receive the token, which a slower node may confirm.
+         */
+        bool lacks_lease = (s->result == QUORUM_NONE || s->result == QUORUM_NO) && !s->was_recovering;
+        bool is_undecided = s->has_own_lease && s->seen.token == 0 && attempt_pending(q, a) > 0 &&
+                            !q->faults.uncommitted_absent;
+        counts.not_found += lacks_lease && !is_undecided ? 1 : 0;
     }
     return counts;
 }

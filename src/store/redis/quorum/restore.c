@@ -3,21 +3,21 @@
  * restore never extends a lease (I16). A restore runs for each lease in known_leases.c that a usable node
  * lacks, and for every election during a resync.
  *
- * A restore reads all nodes once and examines the lease with the highest token. The first matching case
- * applies:
+ * A restore reads all nodes once, and fails if too few reply. It then examines the lease with the highest
+ * token. The first matching case applies:
  *
- *  1. The lease cannot be on a majority, even counting the nodes that lost data or did not reply. It has
- *     ended or never won, so it is removed from the recovering nodes. Otherwise a node that returns with
- *     old data could give it a majority (I18). It is kept if its holder may need it for a majority (I29).
+ *  1. The lease cannot be on a majority, even counting the nodes that lost data or did not reply. A node that
+ *     returns with old data could give it one, so it is removed from the recovering nodes if another lease
+ *     is active. Otherwise those nodes wait until it is replaced or expires (I18).
  *  2. This agent has granted or renewed a later lease, which a majority has lost. If all nodes replied and
  *     none has seen a higher token, the later lease is copied to all nodes (I19).
  *  3. A majority of nodes is ready and holds the lease. The lease is active, and is copied to every other
  *     node.
- *  4. Too few nodes replied, or some node has a different token. The restore fails and is retried later.
+ *  4. Some node has a different token. The restore fails and is retried later.
  *  5. No node that lacks the lease has accepted a higher token or has a higher minimum token (floor). The
  *     lease could be active, so it is copied to the recovering nodes, which may have held it before.
- *  6. It is unknown whether the lease is active. The recovering nodes get a lease with the same holder but
- *     no token, which blocks other candidates until it expires (I17).
+ *  6. It is unknown whether the lease is active. The recovering nodes wait until it is renewed, replaced or
+ *     expires (I17).
  */
 #include <assert.h>
 #include <string.h>
@@ -41,7 +41,7 @@ struct restore {
     struct list link;        /* in quorum->restores */
     bool is_for_resync;      /* started by resync.c */
     bool needs_another_pass; /* true if this restore only removed an obsolete lease, and must be repeated */
-    bool kept_obsolete; /* true if such a lease cannot be removed yet, so that its node must not rejoin */
+    bool is_unsettled; /* true if a lease may be active or not, so that recovering nodes must not rejoin */
     /* the deadline of the lease that this agent remembers for the election, if any */
     struct mono valid_until;
     uint8_t holder_lengths[QUORUM_NODES_MAX];
@@ -115,7 +115,6 @@ static void restore_record(struct quorum *q, struct attempt *a, struct attempt_s
     s->was_recovering = s->was_recovering || reply->result == QUORUM_RECOVERING;
     s->left_ms = reply->left_ms;
     s->seen = (struct quorum_claim){0};
-    s->name_hash = s->result == QUORUM_NAME ? attempt_hash_name(q, reply->name) : 0;
     if (s->result != QUORUM_NAME || reply->token == 0) {
         return;
     }
@@ -160,10 +159,11 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
         counts.replied++;
         counts.ready += s->was_recovering ? 0 : 1;
         /*
-         * A recovering node could have lost the lease with this token. That is possible only if it now holds
-         * no lease with a token, and has accepted no higher token.
+         * A recovering node may have lost the lease, whatever it holds now. Even a higher token proves nothing,
+         * because it can be from a snapshot of a claim that was undone later.
          */
-        bool may_have_lost = s->was_recovering && s->seen.token == 0 && s->raw_fence <= token;
+        bool has_other_token = s->seen.token != 0 || s->raw_fence > token;
+        bool may_have_lost = s->was_recovering && !(has_other_token && q->faults.trust_old_fence);
         counts.may_hold += holds || may_have_lost ? 1 : 0;
         counts.ready_holding += holds && !s->was_recovering ? 1 : 0;
         /*
@@ -253,7 +253,7 @@ static void copy_grant(struct quorum *q, struct attempt *a, int64_t left_ms, boo
 /* Completes the restore after its writes, and records which nodes still lack the lease. */
 static void finish(struct quorum *q, struct attempt *a)
 {
-    bool succeeded = !restore_of(a)->needs_another_pass && !restore_of(a)->kept_obsolete;
+    bool succeeded = !restore_of(a)->needs_another_pass && !restore_of(a)->is_unsettled;
     uint32_t missing_nodes = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
@@ -277,29 +277,22 @@ static void finish(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Returns true if the holder of this recovering node's lease could have a majority by its name, but only with
- * the recovering nodes (I29). A valid lease loses its token in a placeholder or a foreign renewal, and a failed
- * campaign of its holder can then leave a different token on each node.
+ * Returns true if a majority of ready nodes holds one token. Nothing less proves that another lease has ended,
+ * because nodes with old data or without a token can make a valid lease appear to lack a majority.
  */
-static bool may_complete_majority(const struct quorum *q, const struct attempt *a,
-                                  const struct attempt_slot *lease)
+static bool has_active_grant(const struct quorum *q, const struct attempt *a)
 {
-    struct restore_counts counts = count_replies(q, a, lease->seen.token);
-    unsigned other_tokens = 0;
-    unsigned ready = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        if (slot_is_current(a, s) && s->name_hash == lease->name_hash) {
-            other_tokens += s->seen.token != lease->seen.token ? 1 : 0;
-            ready += s->was_recovering ? 0 : 1;
+        if (count_replies(q, a, a->slots[i].seen.token).ready_holding >= q->majority) {
+            return true;
         }
     }
-    return other_tokens > 0 && ready < q->majority && counts.may_hold + other_tokens >= q->majority;
+    return false;
 }
 
 /*
- * Removes the lease with this token from the recovering nodes (I18). The caller has determined that the lease
- * is not active. On ready nodes, the lease is left to expire.
+ * Handles a lease that appears to have ended. Removes it from the recovering nodes if another lease is active,
+ * and otherwise keeps them from rejoining (I18). On ready nodes, the lease is left to expire.
  */
 static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t token)
 {
@@ -309,8 +302,8 @@ static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t
             s->in_flight) {
             continue;
         }
-        if (may_complete_majority(q, a, s) && !q->faults.restore_tokens_only) {
-            restore_of(a)->kept_obsolete = true;
+        if (!has_active_grant(q, a) && !q->faults.remove_unverified) {
+            restore_of(a)->is_unsettled = true;
         } else {
             send_removal(q, a, s);
             restore_of(a)->needs_another_pass = true;
@@ -320,7 +313,7 @@ static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t
 
 /*
  * Sets a->claim to the highest token that could be stored on a majority of nodes, or to zero if there is
- * none. A lease with a higher token cannot be active, and is removed from the recovering nodes.
+ * none. A lease with a higher token is passed to remove_from_recovering().
  */
 static void choose_grant(struct quorum *q, struct attempt *a)
 {
@@ -380,19 +373,18 @@ static void evaluate_known_lease(struct quorum *q, struct attempt *a)
     if (a->expected_token != 0 && counts.replied >= q->majority && counts.may_know_later) {
         known_leases_remove(q, &a->names, (struct str){NULL, 0});
         remove_from_recovering(q, a, a->claim.token);
-    } else if (counts.replied < q->n && counts.ready < q->recovery_quorum) {
-        attempt_complete(q, a, EA_UNAVAILABLE, NULL);
     }
 }
 
 /*
- * Called when the replies do not show whether a lease is active. Writes a placeholder to the recovering nodes
- * that lack the lease. The placeholder has the same holder and TTL but no token, so it blocks other
- * candidates without confirming a leader (I17).
+ * Called when the replies do not show whether a lease is active, so the recovering nodes must wait (I17).
+ * Third-party agents do not wait, and are blocked by a placeholder with the same holder and TTL but no token.
+ * A placeholder cannot replace the wait, because it looks like a campaign's reservation and can be undone.
  */
 static void write_placeholder(struct quorum *q, struct attempt *a, int64_t left_ms)
 {
     uint64_t token = a->claim.token;
+    restore_of(a)->is_unsettled |= !q->faults.trust_placeholder;
     a->term_ms = clamp_ttl_ms(left_ms);
     a->claim.token = 0;
     for (unsigned i = 0; i < q->n; i++) {
@@ -406,13 +398,15 @@ static void write_placeholder(struct quorum *q, struct attempt *a, int64_t left_
 
 /*
  * Returns true if some node stores a token other than a->claim.token. If neither token is on a majority,
- * either could belong to an unfinished campaign. Copying such a token could elect a second leader.
+ * either could belong to an unfinished campaign. Copying such a token could elect a second leader. A token
+ * that this agent has seen on a majority does not conflict with lower ones.
  */
 static bool has_conflicting_grant(const struct quorum *q, const struct attempt *a)
 {
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        if (slot_is_current(a, s) && s->seen.token != 0 && s->seen.token != a->claim.token) {
+        bool is_earlier = a->claim.token == a->expected_token && s->seen.token < a->claim.token;
+        if (slot_is_current(a, s) && s->seen.token != 0 && s->seen.token != a->claim.token && !is_earlier) {
             return true;
         }
     }
@@ -429,8 +423,14 @@ static void decide(struct quorum *q, struct attempt *a)
         attempt_complete(q, a, EA_UNAVAILABLE, NULL);
         return;
     }
+    struct restore_counts counts = count_replies(q, a, 0);
+    if (counts.replied < q->n && counts.ready < q->recovery_quorum) {
+        /* The active lease could be on a node that has not replied. */
+        attempt_complete(q, a, EA_UNAVAILABLE, NULL);
+        return;
+    }
     choose_grant(q, a);
-    struct restore_counts counts = count_replies(q, a, a->claim.token);
+    counts = count_replies(q, a, a->claim.token);
     if (restore_of(a)->needs_another_pass) {
         return;
     }
@@ -438,7 +438,7 @@ static void decide(struct quorum *q, struct attempt *a)
         evaluate_known_lease(q, a);
     } else if (counts.ready_holding >= q->majority) {
         copy_grant(q, a, counts.left_ms, false);
-    } else if ((counts.replied < q->n && counts.ready < q->recovery_quorum) || has_conflicting_grant(q, a)) {
+    } else if (has_conflicting_grant(q, a)) {
         attempt_complete(q, a, EA_UNAVAILABLE, NULL); /* the replies are inconclusive, so retry later */
     } else if (!counts.may_know_later) {
         copy_grant(q, a, counts.left_ms, true);
@@ -522,18 +522,9 @@ void restore_for_resync(struct quorum *q, struct str kind, struct str election)
     start_restore(q, a, known_leases_find(q, &a->names));
 }
 
-static uint32_t usable_nodes(const struct quorum *q)
-{
-    uint32_t nodes = 0;
-    for (unsigned i = 0; i < q->n; i++) {
-        nodes |= node_usable(&q->nodes[i]) ? UINT32_C(1) << i : 0;
-    }
-    return nodes;
-}
-
 void restore_known_leases(struct quorum *q)
 {
-    uint32_t usable = usable_nodes(q);
+    uint32_t usable = nodes_usable(q);
     uint64_t max_count = q->n_under_replicated < SCAN_MAX ? q->n_under_replicated : SCAN_MAX;
     for (uint64_t i = 0;
          i < max_count && q->n_restores < RESTORES_MAX && !q->stopped && q->n_under_replicated > 0; i++) {

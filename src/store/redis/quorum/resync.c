@@ -148,15 +148,8 @@ void resync_poll(struct quorum *q)
 {
     struct resync *resync = &q->resync;
     bool wanted = false;
-    unsigned ready = node_count(q, QUORUM_NODE_READY);
-    unsigned recovering = node_count(q, QUORUM_NODE_RECOVERING);
-    /*
-     * Every active lease is on a majority of nodes. Any `recovery_quorum` ready nodes include a member of
-     * that majority, so scanning them finds every lease. With fewer ready nodes, all nodes must be available
-     * for the scan.
-     */
-    bool has_enough_nodes = ready >= q->recovery_quorum || ready + recovering == q->n;
-    if (q->n == 1 || resync->is_active || !has_enough_nodes || mono_before(q->now.mono, resync->retry_at)) {
+    if (q->n == 1 || resync->is_active || !nodes_cover_every_majority(q) ||
+        mono_before(q->now.mono, resync->retry_at)) {
         return;
     }
     for (unsigned i = 0; i < q->n; i++) {

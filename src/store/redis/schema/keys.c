@@ -167,6 +167,11 @@ size_t redis_key_write_probe(const struct redis_keys *keys, uint32_t tag, char *
     return write_info(keys, STR("probe"), tag, out);
 }
 
+size_t redis_key_write_copy_lock(const struct redis_keys *keys, uint32_t tag, char *out)
+{
+    return write_info(keys, STR("copy"), tag, out);
+}
+
 /* --- Finding elections by their keys --- */
 
 /* Escapes the glob characters in `s`, so that SCAN MATCH compares it literally. */
@@ -218,6 +223,11 @@ static bool skip_segment(struct str *rest, struct str segment)
     size_t n = present ? segment.n + 1 : 0;
     *rest = (struct str){rest->p + n, rest->n - n};
     return present;
+}
+
+bool redis_key_is(const struct redis_keys *keys, enum redis_key which, struct str key)
+{
+    return skip_segment(&key, keys->prefix) && skip_segment(&key, segments[which]);
 }
 
 bool redis_key_parse_names(const struct redis_keys *keys, struct str key, struct str *kind,

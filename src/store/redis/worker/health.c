@@ -44,6 +44,10 @@ static void report_state(struct redis_store *store, struct redis_health *health,
         reason = unfit.text;
     }
     uv_mutex_lock(&store->lock);
+    if (state == QUORUM_NODE_READY && health->is_incomplete) {
+        uv_mutex_unlock(&store->lock);
+        return;
+    }
     enum quorum_node_state before = health->state;
     bool changed = set_state(health, state, reason);
     /*
@@ -89,6 +93,19 @@ void health_report_server(struct redis_server *server, enum quorum_node_state st
 {
     health_report_address(server->worker->store, server->node, server->position, &server->conn, state,
                           reason);
+}
+
+void health_set_incomplete(struct redis_server *server, bool is_incomplete)
+{
+    struct redis_store *store = server->worker->store;
+    struct redis_health *health = health_of(store, server->node, 0);
+    uv_mutex_lock(&store->lock);
+    bool has_completed = health->is_incomplete && !is_incomplete;
+    health->is_incomplete = is_incomplete;
+    uv_mutex_unlock(&store->lock);
+    if (has_completed) {
+        health_report_server(server, QUORUM_NODE_READY, "ready");
+    }
 }
 
 void health_report_member(struct redis_group *group, unsigned node, enum quorum_node_state state,

@@ -1,5 +1,5 @@
 -- Many leases. KEYS: node, then lease, tenure, fence of each. ARGV: marker, then candidate, owner, px of each.
--- On a single node, a last argument has one digit per lease: 1 if the look must fail during recovery.
+-- An optional last argument has one digit per lease: 1 if the look must fail during recovery.
 -- The busiest script: what all leases have in common is asked once, and the lease itself, which stays what it is,
 -- gets a new expiry only. Of one that was extended: its token, previous expiry and owner; fence and owner only where
 -- they are not the token's and the asked.

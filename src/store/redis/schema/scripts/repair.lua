@@ -16,7 +16,7 @@ if (force and e.fence_alone or e.fence) > token then
   return {'low', e.fence}
 end
 local same = own and e.token == token
-if e.lease and not same and not (force and (own and not e.token or e.token and e.token < token)) then
+if e.lease and not same and not (own and not e.token or force and e.token and e.token < token) then
   return {'other'}
 end
 if is_amnesiac(node) and not seen then

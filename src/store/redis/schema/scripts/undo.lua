@@ -4,16 +4,13 @@ local node = load_node()
 local e = load(node, 2)
 if e.lease == ARGV[2] and (ARGV[3] == '0' or is_under(node.marker, ARGV[3])) then
   -- A lease that a foreign agent has prolonged has a tenure that does not count, and is no less the leader's.
-  local token, owner, _ = e.token, e.owner
-  if not token and e.tenure then
-    token, _, owner = parse(e.tenure, e.lease)
-  end
-  local ours = not token and e.expires >= 0 and e.expires - now_ms() <= tonumber(ARGV[4])
+  local is_named = e.token or e.tenure and parse(e.tenure, e.lease)
+  local ours = not is_named and e.expires >= 0 and e.expires - now_ms() <= tonumber(ARGV[4])
   for i = 5, #ARGV, 2 do
-    ours = ours or (token == tonumber(ARGV[i]) and owner == ARGV[i + 1])
+    ours = ours or (e.token == tonumber(ARGV[i]) and e.owner == ARGV[i + 1])
   end
   if ours then
-    local former = token and token == e.fence_alone and former_fence(e)
+    local former = e.token == e.fence_alone and former_fence(e)
     call('DEL', e.lease_key, e.tenure_key)
     if former == '0' then
       call('DEL', e.fence_key)

@@ -376,7 +376,7 @@ static void a_tenure_that_was_named_goes_on_under_a_new_token_if_none_came_after
     rig_free(rig);
 }
 
-static void a_known_tenure_is_no_other_attempts(void **state)
+static void a_token_that_one_node_still_holds_is_kept(void **state)
 {
     struct rig *rig =
         rig_new(3); /* a foreign agent prolonged it on one node, and another's lease fills the third */
@@ -386,10 +386,12 @@ static void a_known_tenure_is_no_other_attempts(void **state)
     rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OTHER, .name = STR("b"), .left_ms = 500));
     rig_exchange(rig, 1, 1, QUORUM_RENEW, R(UNCOMMITTED, .fence = 900));
     rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
-    rig_exchange(rig, 1, 2, QUORUM_CLAIM, R(OK, ));
+    const struct quorum_command *refill = rig_expect(rig, 1, QUORUM_REPAIR);
+    assert_true(refill->token == 900 && !refill->force);
+    rig_reply(rig, 1, R(OK, ));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_OK);
-    assert_true(a.request.lease.token > 900);
+    assert_int_equal(a.request.lease.token, 900);
     rig_free(rig);
 }
 
@@ -692,7 +694,7 @@ int main(void)
         cmocka_unit_test(another_tenure_of_the_same_name_is_already_exists),
         cmocka_unit_test(a_lease_of_the_leaders_own_without_a_tenure_is_claimed),
         cmocka_unit_test(a_tenure_that_was_named_goes_on_under_a_new_token_if_none_came_after_it),
-        cmocka_unit_test(a_known_tenure_is_no_other_attempts),
+        cmocka_unit_test(a_token_that_one_node_still_holds_is_kept),
         cmocka_unit_test(a_tenure_that_another_attempt_may_complete_is_left_alone),
         cmocka_unit_test(a_claim_of_a_bare_lease_that_fails_takes_nothing_back),
         cmocka_unit_test(a_bare_lease_on_a_minority_proves_nothing),

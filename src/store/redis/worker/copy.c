@@ -1,0 +1,315 @@
+/*
+ * A copy scans each source server one page at a time. It reads each key of a page with export.lua, and passes
+ * the reply to import.lua on the target. The next page is requested only when all of them have replied, which
+ * bounds the memory and the delay for renewals on the same connections. After a failure, the copy starts over.
+ *
+ * In a cluster, slots that are not in use have no group. The group of a primary's last slot therefore copies
+ * all slots of that primary (topology/witness.c), and other groups copy nothing.
+ */
+#include "store/redis/worker/copy.h"
+
+#include <string.h>
+
+#include "base/log.h"
+#include "base/mem.h"
+
+#define PAGE_KEYS 250
+#define RETRY_MS  1000
+
+struct redis_copy {
+    struct redis_member *target;
+    uint64_t nonce;
+    uint32_t sources; /* a bit mask of the nodes that remain to be scanned */
+    /* The scan in progress. Servers can be freed between two pages, so a slot or shard identifies the source. */
+    unsigned node;
+    unsigned slot;
+    uint64_t cursor;
+    char run_id[QUORUM_ID_BYTES];
+    uint8_t scanned[REDIS_SLOTS / 8]; /* a bit for each slot of `node` whose server has been scanned */
+
+    size_t pending; /* commands in flight */
+    bool failed;
+    bool is_complete;
+    bool has_warned;
+    struct mono retry_at;
+};
+
+/* One key between its export and its import. */
+struct key_copy {
+    struct redis_copy *copy;
+    struct str type;
+    size_t key_bytes;
+    char key[];
+};
+
+static void scan_next_page(struct redis_copy *copy);
+
+static struct redis_worker *worker_of(const struct redis_copy *copy)
+{
+    return copy->target->group->worker;
+}
+
+static bool is_cluster(const struct redis_copy *copy)
+{
+    return worker_of(copy)->clusters != NULL;
+}
+
+bool copy_is_running(const struct redis_copy *copy)
+{
+    return copy != NULL && copy->pending > 0;
+}
+
+/* --- Replies --- */
+
+static void fail(struct redis_copy *copy, struct str cause)
+{
+    const struct redis_server *target = copy->target->server;
+    if (!copy->has_warned && target != NULL) {
+        char text[REDIS_MESSAGE_BYTES];
+        (void)str_escape(cause, text, sizeof text);
+        log_warning("redis", "cannot copy checkpoints and options; the node stays out of the quorum",
+                    LOG_TEXT("node", server_name(target)), LOG_TEXT("error", text));
+        copy->has_warned = true;
+    }
+    copy->failed = true;
+}
+
+/* Returns true if the command has succeeded and the copy continues. */
+static bool check_reply(struct redis_copy *copy, const struct resp_value *reply)
+{
+    if (reply == NULL || copy->target->state != QUORUM_NODE_RECOVERING || worker_of(copy)->store->closing) {
+        copy->failed = true; /* a closed connection is logged elsewhere */
+    } else if (reply->type == RESP_ERROR) {
+        fail(copy, reply->str);
+    }
+    return !copy->failed;
+}
+
+static enum err end_command(struct redis_copy *copy)
+{
+    if (--copy->pending == 0 && !copy->failed) {
+        scan_next_page(copy);
+    }
+    if (copy->failed) {
+        copy->retry_at = mono_add_ms(loop_now(worker_of(copy)->loop), RETRY_MS);
+    }
+    return EA_OK;
+}
+
+/* Returns the buffer for one command, or NULL after failing the copy. */
+static struct buf *begin_command(struct redis_copy *copy, struct redis_server *server,
+                                 redis_reply_fn *callback, void *user)
+{
+    struct buf *out = copy->failed ? NULL : server_begin_command(server, callback, user);
+    if (out != NULL) {
+        copy->pending++;
+    } else if (!copy->failed) {
+        fail(copy, STR("a server that holds some of the data is unreachable"));
+    }
+    return out;
+}
+
+/* --- Copying one key --- */
+
+static void begin_script(const struct redis_server *server, enum redis_script_name script,
+                         const struct key_copy *item, size_t n_values, struct buf *out)
+{
+    resp_begin(out, 5 + n_values);
+    resp_add(out, STR("EVALSHA"));
+    resp_add(out, redis_script_sha(&server->conn, script));
+    resp_add(out, STR("1"));
+    resp_add(out, str_from(item->key, item->key_bytes));
+    resp_add(out, item->type);
+}
+
+static enum err on_imported(void *user, const struct resp_value *reply)
+{
+    (void)check_reply(user, reply);
+    return end_command(user);
+}
+
+static enum err on_exported(void *user, const struct resp_value *reply)
+{
+    struct key_copy *item = user;
+    struct redis_copy *copy = item->copy;
+    struct redis_server *target = copy->target->server;
+    bool exists = check_reply(copy, reply) && reply->type == RESP_ARRAY && reply->n > 0;
+    struct buf *out = exists ? begin_command(copy, target, on_imported, copy) : NULL;
+    if (out != NULL) {
+        begin_script(target, REDIS_SCRIPT_IMPORT, item, reply->n, out);
+        for (size_t i = 0; i < reply->n; i++) {
+            resp_add(out, reply->items[i].type == RESP_STRING ? reply->items[i].str : STR(""));
+        }
+    }
+    mem_free(item);
+    return end_command(copy);
+}
+
+/* Returns the type that the scripts expect for this key, or an empty string if the key is not copied. */
+static struct str type_of(const struct redis_deployment *deployment, struct str key)
+{
+    const struct redis_keys *keys = &deployment->keys;
+    char text[REDIS_KEY_BYTES_MAX];
+    /* Only the node key of slot 0 has the standby state and the store ID. */
+    size_t n = redis_key_write_node(keys, deployment_slot_tag(deployment, 0), text);
+    return redis_key_is(keys, REDIS_KEY_CHECKPOINT, key) ? STR("checkpoint")
+           : redis_key_is(keys, REDIS_KEY_META, key)     ? STR("meta")
+           : redis_key_is(keys, REDIS_KEY_FENCE, key)    ? STR("fence")
+           : str_eq(key, str_from(text, n))              ? STR("node")
+                                                         : STR("");
+}
+
+static bool target_owns(const struct redis_copy *copy, unsigned slot)
+{
+    const struct redis_member *target = copy->target;
+    return is_cluster(copy) ? worker_server(worker_of(copy), target->node, slot) == target->server
+                            : slot == target->group->index;
+}
+
+static void export_key(struct redis_copy *copy, struct redis_server *source, struct str key)
+{
+    struct str type = type_of(&worker_of(copy)->store->deployment, key);
+    if (type.n == 0 || key.n > REDIS_KEY_BYTES_MAX ||
+        (is_cluster(copy) && !target_owns(copy, redis_slot(key)))) {
+        return;
+    }
+    struct key_copy *item = mem_alloc(sizeof *item + key.n);
+    *item = (struct key_copy){.copy = copy, .type = type, .key_bytes = key.n};
+    memcpy(item->key, key.p, key.n);
+    struct buf *out = begin_command(copy, source, on_exported, item);
+    if (out != NULL) {
+        begin_script(source, REDIS_SCRIPT_EXPORT, item, 0, out);
+    } else {
+        mem_free(item);
+    }
+}
+
+/* --- Scanning the sources --- */
+
+static struct redis_server *source_of(const struct redis_copy *copy)
+{
+    return worker_server(worker_of(copy), copy->node, copy->slot);
+}
+
+static enum err on_page(void *user, const struct resp_value *reply)
+{
+    struct redis_copy *copy = user;
+    const struct resp_value *keys = check_reply(copy, reply) ? wire_read_scan(reply, &copy->cursor) : NULL;
+    if (keys == NULL && !copy->failed) {
+        fail(copy, STR("invalid reply to SCAN"));
+    }
+    for (size_t i = 0; keys != NULL && i < keys->n; i++) {
+        if (keys->items[i].type == RESP_STRING) {
+            export_key(copy, source_of(copy), keys->items[i].str);
+        }
+    }
+    return end_command(copy);
+}
+
+/* Selects the next server of copy->node that shares a slot with the target. Returns false if there is none. */
+static bool select_server(struct redis_copy *copy)
+{
+    const struct redis_worker *worker = worker_of(copy);
+    bool found = false;
+    for (unsigned slot = 0; slot < worker->store->groups; slot++) {
+        uint8_t bit = (uint8_t)(1U << slot % 8);
+        if ((copy->scanned[slot / 8] & bit) != 0 || !target_owns(copy, slot)) {
+            continue;
+        }
+        copy->slot = found ? copy->slot : slot;
+        found = true;
+        if (worker_server(worker, copy->node, slot) == source_of(copy)) {
+            copy->scanned[slot / 8] |= bit;
+        }
+    }
+    return found;
+}
+
+static bool select_source(struct redis_copy *copy)
+{
+    while (copy->sources != 0) {
+        copy->node = (unsigned)__builtin_ctz(copy->sources);
+        if (select_server(copy)) {
+            return true;
+        }
+        copy->sources &= copy->sources - 1;
+        memset(copy->scanned, 0, sizeof copy->scanned);
+    }
+    return false;
+}
+
+/*
+ * Sets a short-lived key on the target, which keeps other processes and threads from starting the same copy.
+ * It only saves work, because concurrent copies are harmless.
+ */
+static void send_lock(struct redis_copy *copy, bool only_if_free, redis_reply_fn *callback)
+{
+    const struct redis_store *store = worker_of(copy)->store;
+    char key[REDIS_KEY_BYTES_MAX];
+    size_t n = redis_key_write_copy_lock(&store->deployment.keys, copy->target->wire.tag, key);
+    struct resp_argv argv = RESP_ARGV(STR("SET"), str_from(key, n), STR("1"), STR("PX"),
+                                      RESP_I64(store->redis.operation_timeout_ms), STR("NX"));
+    argv.n -= only_if_free ? 0 : 1;
+    struct buf *out = begin_command(copy, copy->target->server, callback, copy);
+    if (out != NULL) {
+        resp_command(out, argv);
+    }
+}
+
+static void scan_next_page(struct redis_copy *copy)
+{
+    if (copy->cursor == 0 && !select_source(copy)) {
+        copy->is_complete = true;
+        return;
+    }
+    struct redis_server *source = source_of(copy);
+    if (source != NULL && copy->cursor == 0) {
+        memcpy(copy->run_id, source->conn.hello.run_id, sizeof copy->run_id);
+    } else if (source != NULL && strcmp(copy->run_id, source->conn.hello.run_id) != 0) {
+        copy->failed = true; /* a cursor is valid only on the server that returned it */
+    }
+    struct buf *out = begin_command(copy, source, on_page, copy);
+    if (out != NULL) {
+        char pattern[REDIS_PATTERN_BYTES_MAX];
+        size_t n = redis_key_write_prefix_pattern(&worker_of(copy)->store->deployment.keys, pattern);
+        wire_write_scan(copy->cursor, str_from(pattern, n), PAGE_KEYS, out);
+        send_lock(copy, false, on_imported);
+    }
+}
+
+/* --- Starting --- */
+
+static enum err on_locked(void *user, const struct resp_value *reply)
+{
+    struct redis_copy *copy = user;
+    copy->failed = !check_reply(copy, reply) || reply->type != RESP_STATUS;
+    return end_command(copy);
+}
+
+bool copy_advance(struct redis_member *member, uint64_t nonce, uint32_t sources)
+{
+    const struct redis_worker *worker = member->group->worker;
+    if (member->server == NULL) {
+        return false;
+    }
+    if (worker->clusters != NULL && member->server->last_slot != member->group->index) {
+        return true;
+    }
+    if (member->copy == NULL) {
+        member->copy = mem_zalloc(sizeof *member->copy);
+    }
+    struct redis_copy *copy = member->copy;
+    bool is_same = copy->nonce == nonce;
+    if (copy_is_running(copy)) {
+        copy->failed = copy->failed || !is_same;
+        return false;
+    }
+    if (is_same && (copy->is_complete || mono_before(loop_now(worker->loop), copy->retry_at))) {
+        return copy->is_complete;
+    }
+    bool has_warned = is_same && copy->has_warned;
+    *copy =
+        (struct redis_copy){.target = member, .nonce = nonce, .sources = sources, .has_warned = has_warned};
+    send_lock(copy, true, on_locked);
+    return false;
+}

@@ -1,0 +1,184 @@
+"""A recovering Redis node gets checkpoints, options and history from the others before it is reported as ready.
+
+These tests read the node's state from the log, because a request for /metrics makes the agent list and repair checkpoints.
+"""
+import pathlib
+
+import pytest
+from harness.redis_setup import ACL, allow, make_cluster, on, servers  # noqa: F401
+from harness.rest_calls import campaign, extend, resign, says
+from test_redis_cluster import on_clusters
+
+TERM = 60000
+ELECTIONS = [f"idle-{i}" for i in range(12)]
+SCRIPTS = pathlib.Path(__file__).parents[2] / "src/store/redis/schema/scripts"
+CANNOT_COPY = "cannot copy checkpoints and options"
+
+
+def count_ready(agent):
+    return sum("node is ready" in line for line in list(agent.log))
+
+
+def start(agents, clock, settings, n_reports):
+    agent = agents(**settings).start(clock=clock)
+    clock.wait_for(lambda: count_ready(agent) >= n_reports, "every node")
+    return agent
+
+
+def restart(clock, agent, server, prepare=lambda: None):
+    before = count_ready(agent)
+    server.kill()
+    server.start()
+    prepare()
+    clock.wait_for(lambda: count_ready(agent) > before, "the restarted node")
+
+
+def lasting_keys(nodes):
+    return {key for node in nodes for pattern in ("ela/info/checkpoint/*", "ela/meta/*", "ela/fence/*") for key in node.call("KEYS", pattern)}
+
+
+def store_data(agent, election):
+    path = f"/elections/default/{election}"
+    token = campaign(agent, election, "a", TERM, metadata="10.0.0.1:80")[1]["token"]
+    assert agent.json("PUT", f"{path}/checkpoint", {"leader": "a", "token": token, "value": f"offset of {election}"})[0] == 200
+    assert agent.json("PUT", f"{path}/options", {"lock_delay": 5000})[0] == 200
+    return token
+
+
+def check_data(agent, election, actions):
+    path = f"/elections/default/{election}"
+    assert agent.json("GET", f"{path}/checkpoint")[1].get("value") == f"offset of {election}"
+    info = agent.json("GET", path)[1]
+    assert info["lock_delay"] == 5000 and [event["action"] for event in info["events"]] == actions, info
+
+
+def deploy(servers, mode):
+    """Returns the servers of each node, and the agent's settings."""
+    if mode == "cluster":
+        nodes = [make_cluster(servers, count) for count in (2, 1, 3)]
+        return nodes, on_clusters(nodes, THREADS=2)
+    if mode == "sharding":
+        nodes = [servers(2) for _ in range(3)]
+        return nodes, on([f"{first.url}?addr=127.0.0.1:{second.port}" for first, second in nodes], REDIS_MODE="sharding", THREADS=2)
+    nodes = [servers(1) for _ in range(3)]
+    return nodes, on([node for node, in nodes], REDIS_KEY_LAYOUT=mode, THREADS=2)
+
+
+@pytest.mark.repetition(quick="flat")
+@pytest.mark.parametrize("mode", ["flat", "kind", "sharding", "cluster"])
+def test_a_rolling_restart_without_persistence_loses_nothing(agents, servers, clock, mode):  # noqa: F811
+    nodes, settings = deploy(servers, mode)
+    n_reports = 6 if mode == "sharding" else 3
+    writer = start(agents, clock, settings, n_reports)
+    for election in ELECTIONS:
+        assert resign(writer, election, "a", token=store_data(writer, election))[0] == 200
+    token = store_data(writer, "job")
+    writer.stop()
+    agent = start(agents, clock, settings, n_reports)  # it has never used the idle elections
+    expected = lasting_keys([server for node in nodes for server in node])
+    for node in nodes:
+        for server in node:
+            restart(clock, agent, server)
+            assert lasting_keys(node) == expected
+            clock.wait_for(lambda: extend(agent, "job", "a", TERM, token=token)[0] == 200, "the renewal")
+    for election in ELECTIONS:
+        clock.wait_for(lambda: clock.call(agent.json, "GET", f"/elections/default/{election}")[0] == 200, "the idle slot")
+        check_data(agent, election, ["elected", "resigned"])
+    check_data(agent, "job", ["elected"])
+    assert agent.json("GET", "/election/job")[1]["metadata"] == "10.0.0.1:80"
+    assert not says(agent, CANNOT_COPY)
+
+
+def test_a_lock_delay_keeps_its_start_and_end_through_a_rolling_restart(agents, servers, clock):  # noqa: F811
+    nodes = servers(3)
+    agent = start(agents, clock, on(nodes), 3)
+    assert campaign(agent, "job", "a", 1000, lock_delay=40000)[1]["elected"]
+    ends = clock.monotonic() + 41
+    clock.advance(5)
+    for node in nodes:
+        restart(clock, agent, node)
+    assert not campaign(agent, "job", "b", TERM)[1].get("elected") and clock.monotonic() < ends - 1
+    clock.advance(ends + 1 - clock.monotonic())
+    assert campaign(agent, "job", "b", TERM)[1].get("elected")
+
+
+def test_a_failed_copy_is_reported_and_keeps_the_node_out_until_it_succeeds(agents, servers, clock):  # noqa: F811
+    """The agent has the permissions of the manual, except for one that only the copy needs on a source."""
+    user = ["--user", "ela", "on", ">pw", "~ela/*", "&ela/events", "-@all", *(right for right in ACL if right != "+pexpiretime")]
+    nodes = servers(3, *user)
+    agent = start(agents, clock, on([node.url.replace("//", "//ela:pw@") for node in nodes]), 3)
+    store_data(agent, "job")
+    allow(nodes[1], "-hgetall")
+    before = count_ready(agent)
+    nodes[0].call("FLUSHALL")
+    clock.wait_for(lambda: says(agent, CANNOT_COPY, f":{nodes[0].port}"), "the warning")
+    clock.advance(10)
+    assert count_ready(agent) == before and sum(CANNOT_COPY in line for line in agent.log) == 1
+    allow(nodes[1])
+    clock.wait_for(lambda: count_ready(agent) > before, "the node")
+    assert lasting_keys(nodes[:1]) == lasting_keys(nodes)
+
+
+@pytest.mark.thorough
+def test_a_leader_keeps_its_lease_while_100000_checkpoints_are_copied(agents, servers):  # noqa: F811
+    count, value = 100000, "1 1 " + "x" * 500
+    nodes = servers(3)
+    nodes[1].call("EVAL", "for i = 1, ARGV[1] do redis.call('SET', 'ela/info/checkpoint/job/' .. i, ARGV[2]) end", 0, count, value)
+    agent = agents(**on(nodes, REDIS_OPERATION_TIMEOUT="3s")).start()
+    agent.wait_for(lambda: count_ready(agent) >= 3, "every node")
+    token = campaign(agent, "job", "a", 15000)[1]["token"]
+    before, memory = count_ready(agent), [agent.memory()]
+
+    def is_ready():
+        assert extend(agent, "job", "a", 15000, token=token)[0] == 200
+        memory.append(agent.memory())
+        return count_ready(agent) > before
+
+    nodes[0].call("FLUSHALL")
+    agent.wait_for(is_ready, "the copy", 240)
+    assert nodes[0].call("EVAL", "return #redis.call('KEYS', 'ela/info/checkpoint/*')", 0) == count
+    assert max(memory) - memory[0] < count * len(value) / 4
+
+
+@pytest.mark.parametrize("key_type, stored, offered, expected", [
+    ("checkpoint", None, "7 2 new", "7 2 new"),
+    ("checkpoint", "7 1 old", "7 2 new", "7 2 new"),
+    ("checkpoint", "6 9 old", "7 2 new", "7 2 new"),
+    ("checkpoint", "7 10 new", "7 2 old", "7 10 new"),
+    ("checkpoint", "8 1 new", "7 2 old", "8 1 new"),
+    ("checkpoint", {"damaged": "1"}, "7 2 new", {"damaged": "1"}),
+    ("checkpoint", "7 1 old", {"damaged": "1"}, "7 1 old"),
+    ("fence", None, "900", "1"),
+    ("fence", "800", "900", "800"),
+    ("fence", None, str(2**53), str(2**53)),
+    ("meta", None, {"options": "5 0 0 1", "n": "1", "e0": "a"}, {"options": "5 0 0 1", "n": "1", "e0": "a"}),
+    ("meta", {"options": "6 0 0 2"}, {"options": "5 0 0 1"}, {"options": "5 0 0 1"}),
+    ("meta", {"options": "4 0 0 0"}, {"options": "5 0 0 1"}, {"options": "4 0 0 0"}),
+    ("meta", {"metadata": "8 b\tnew"}, {"metadata": "7 a\told"}, {"metadata": "8 b\tnew"}),
+    ("meta", {"metadata": "7 a\told"}, {"metadata": "8 b\tnew"}, {"metadata": "8 b\tnew"}),
+    ("meta", {"n": "1", "e0": "a"}, {"n": "2", "e0": "b", "e1": "c"}, {"n": "2", "e0": "b", "e1": "c"}),
+    ("meta", {"n": "2", "e0": "b", "e1": "c"}, {"n": "1", "e0": "a"}, {"n": "2", "e0": "b", "e1": "c"}),
+    ("node", {"marker": "own"}, {"marker": "other", "floor": "9", "id": "3 x"}, {"marker": "own", "id": "3 x"}),
+    ("node", {"status a": "2 active", "status b": "2 active"}, {"status a": "1 standby", "status b": "3 standby"},
+     {"status a": "2 active", "status b": "3 standby"}),
+])
+def test_a_copy_never_replaces_newer_data(redis, key_type, stored, offered, expected):
+    def run(script, *arguments):
+        return redis.call("EVAL", (SCRIPTS / "clock.lua").read_text() + (SCRIPTS / script).read_text(), 1, *arguments)
+
+    for key, value in (("source", offered), ("target", stored)):
+        if isinstance(value, dict):
+            redis.call("HSET", key, *(word for field in value.items() for word in field))
+        elif value:
+            redis.call("SET", key, value)
+    expires = key_type in ("fence", "meta")
+    if expires:
+        redis.call("PEXPIRE", "source", 3600000)
+    if exported := run("export.lua", "source", key_type):
+        run("import.lua", "target", key_type, *exported)
+    if isinstance(expected, dict):
+        words = redis.call("HGETALL", "target")
+        assert dict(zip(words[::2], words[1::2])) == expected
+    else:
+        assert redis.call("GET", "target") == expected
+    assert 0 < redis.call("PTTL", "target") <= 3600000 if expires else redis.call("PTTL", "target") == -1

@@ -1,0 +1,169 @@
+/*
+ * Scenario 29: a recovering node has old or incomplete data, and the agent that granted the valid lease is gone.
+ * Scenario 31: a recovering node waits for its checkpoints and options.
+ */
+#include "stage.h"
+
+#define TERM_MS  20000
+#define POLL_MS  250
+#define OLD_MS   8000 /* the term of the resigned lease */
+#define GRACE_MS 5000
+
+/* The candidate loses until the valid lease expires, and then wins with a higher token. */
+static void expect_successor_waits(struct stage *stage, unsigned name, uint64_t token, int64_t granted_at)
+{
+    const struct ask *campaign = NULL;
+    while (stage->sim->now < granted_at + (TERM_MS + GRACE_MS) * US_PER_MS) {
+        campaign = stage_campaign(stage, 1, name, LONG_MS, 0);
+        stage_run(stage, POLL_MS);
+        if (stage_elected(campaign)) {
+            break;
+        }
+    }
+    EXPECT(stage, campaign != NULL && stage_elected(campaign) && campaign->result.token > token);
+    EXPECT(stage, stage->sim->now >= granted_at + TERM_MS * US_PER_MS);
+}
+
+/* Node 0 saves A's lease, and node 2 misses its resignation. The successor is elected on nodes 0 and 1. */
+static uint64_t replace_leader_unseen(struct stage *stage, unsigned successor, int64_t *granted_at)
+{
+    struct qsim *sim = stage->sim;
+    uint64_t token = stage_crown(stage, 0, A, OLD_MS);
+    sim->nodes[0].snapshot = sim->nodes[0].memory;
+    stage_hold(stage, 0, 2);
+    (void)stage_resign(stage, 0, A, token);
+    stage_run(stage, 20);
+    *granted_at = sim->now;
+    token = stage_crown(stage, 0, successor, TERM_MS);
+    agent_crash(sim, 0);
+    return token;
+}
+
+void s29_snapshot_has_a_resigned_lease(struct stage *stage)
+{
+    int64_t granted_at;
+    uint64_t token = replace_leader_unseen(stage, B, &granted_at);
+    stage_restart(stage, 0, MEMORY_OLD);
+    expect_successor_waits(stage, A, token, granted_at);
+}
+
+void s29_valid_lease_is_only_on_a_recovering_node(struct stage *stage)
+{
+    int64_t granted_at;
+    uint64_t token = replace_leader_unseen(stage, B, &granted_at);
+    stage_restart(stage, 0, MEMORY_OLD);
+    stage_restart(stage, 1, MEMORY_KEPT);
+    expect_successor_waits(stage, C, token, granted_at);
+}
+
+/* The snapshot has the fence of a claim that failed. The valid lease was repaired there after the undo. */
+void s29_snapshot_has_a_higher_fence(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    int64_t granted_at = sim->now;
+    stage_hold(stage, 0, 2);
+    uint64_t token = stage_crown(stage, 0, A, TERM_MS);
+    agent_crash(sim, 0);
+    sim->nodes[0].snapshot = sim->nodes[0].memory;
+    struct keys *saved = &sim->nodes[0].snapshot.keys[0];
+    *saved = (struct keys){.lease = NOBODY, .fence = token + 1, .fence_expires_ms = saved->fence_expires_ms};
+    stage_restart(stage, 0, MEMORY_OLD);
+    expect_successor_waits(stage, B, token, granted_at);
+}
+
+/* A leads again with a new token, which only node 1 still has. In variant 1, the renewal has no token. */
+void s29_renewal_finds_an_older_token(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    int64_t granted_at;
+    uint64_t token = replace_leader_unseen(stage, A, &granted_at);
+    stage_restart(stage, 0, MEMORY_OLD);
+    stage_run(stage, TIMEOUT_MS / 2);
+    sim->nodes[1].slow_us = 5 * US_PER_MS;
+    const struct ask *renewal = stage_extend(stage, 1, A, LONG_MS, stage->variant == 0 ? token : 0);
+    stage_run(stage, 50);
+    EXPECT(stage, stage_said(renewal, EA_UNAVAILABLE));
+}
+
+/* Node 0 returns with an earlier lease, node 1 has the valid one, and node 2 has none. */
+void s29_old_lease_does_not_prove_a_vacancy(struct stage *stage)
+{
+    int64_t granted_at;
+    (void)replace_leader_unseen(stage, B, &granted_at);
+    stage_delete_lease(stage, 2, A);
+    stage_restart(stage, 0, MEMORY_OLD);
+    stage_run(stage, TIMEOUT_MS / 2);
+    struct question read = stage_question(1, OP_GET, NOBODY);
+    const struct ask *ask = stage_put(stage, &read);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_said(ask, EA_UNAVAILABLE));
+}
+
+static bool is_awaited(const struct qsim *sim, unsigned node, enum quorum_verb verb)
+{
+    const struct flight *flight = sim->agents[0].conns[node]->out;
+    return flight != NULL && flight->copy.verb == verb;
+}
+
+/* The only node that still has the lease lists it, but fails the read that follows. */
+void s29_holder_fails_during_the_resync(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    agent_crash(sim, 1);
+    agent_crash(sim, 2);
+    uint64_t token = stage_crown(stage, 0, A, TERM_MS);
+    stage_delete_lease(stage, 1, A);
+    sim->nodes[1].memory.keys[0].grant.exists = false;
+    sim->nodes[1].memory.keys[0].fence = token + 1; /* left by a failed handover */
+    node_flush(sim, 0);
+    bool has_listed = false;
+    for (int64_t ms = 0; ms < GRACE_MS; ms++) {
+        stage_run(stage, 1);
+        if (has_listed && is_awaited(sim, 2, QUORUM_READ)) {
+            sim->nodes[2].failing_until = sim->now + 2 * US_PER_MS;
+        }
+        has_listed = has_listed || is_awaited(sim, 2, QUORUM_NODE_SCAN);
+    }
+    EXPECT(stage, has_listed && !node_admitted(sim, 0));
+}
+
+/* A resignation has reached only node 2, so the lease cannot be verified after node 0 is flushed. */
+void s29_reservation_looks_like_a_placeholder(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    int64_t granted_at = sim->now;
+    uint64_t token = stage_crown(stage, 0, A, TERM_MS);
+    agent_crash(sim, 0);
+    stage_hold(stage, 2, 0);
+    stage_hold(stage, 2, 1);
+    (void)stage_resign(stage, 2, A, token);
+    stage_run(stage, 20);
+    agent_crash(sim, 2);
+    node_flush(sim, 0);
+    while (!sim->nodes[0].memory.marker.exists) {
+        stage_run(stage, 10);
+    }
+    stage_run(stage, TIMEOUT_MS / 2);
+    stage_set_lease(stage, 0, A); /* the delayed first round of a campaign */
+    expect_successor_waits(stage, B, token, granted_at);
+}
+
+/* In variant 1, a majority restarts. */
+void s31_node_waits_for_its_data(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    uint64_t token = stage_crown(stage, 0, L, LONG_MS);
+    sim->copies_stall = true;
+    for (unsigned node = 0; node <= stage->variant; node++) {
+        stage_restart(stage, node, MEMORY_EMPTY);
+    }
+    for (int64_t ms = 0; ms < 5 * LONG_MS; ms += LONG_MS / 2) {
+        stage_run(stage, LONG_MS / 2);
+        const struct ask *renewal = stage_extend(stage, 0, L, LONG_MS, token);
+        stage_run(stage, 20);
+        EXPECT(stage, stage_said(renewal, EA_OK) && !node_admitted(sim, 0));
+    }
+    sim->copies_stall = false;
+    stage_run(stage, TIMEOUT_MS);
+    EXPECT(stage, node_admitted(sim, 0) && node_admitted(sim, 1));
+}

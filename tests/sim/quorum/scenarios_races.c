@@ -1,0 +1,103 @@
+/* Scenario 30: a lease is released or resigned while another request for it is in progress. */
+#include "stage.h"
+
+/* The replies to a claim are lost, and the campaign adopts it after another agent has delivered it (I29). */
+void s30_adopted_claim_is_not_released(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    const struct ask *abandoned = stage_campaign(stage, 0, A, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_run(stage, 1);
+    stage_hold_answers(stage, 0);
+    stage_run(stage, 10);
+    uint64_t token = stage_crown(stage, 1, A, LONG_MS);
+    sim->swarm.parted_until[0][2] = INT64_MAX;
+    for (unsigned node = 0; node < sim->n_nodes; node++) {
+        network_cut(sim, 0, node, 0);
+    }
+    stage_run(stage, TIMEOUT_MS / 2);
+    EXPECT(stage,
+           stage_elected(abandoned) && abandoned->result.token == token && !abandoned->request.renewed);
+    struct question release = stage_question(0, OP_RESIGN, A);
+    release.token = token;
+    release.version = abandoned->result.version;
+    (void)stage_put(stage, &release);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_stands(stage, A, token) == 3);
+}
+
+/* Elects L through agent 0. Node 2 has the reservation, and its claim is held back. */
+static uint64_t elect_with_late_claim(struct stage *stage)
+{
+    const struct ask *campaign = stage_campaign(stage, 0, L, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_hold(stage, 0, 2);
+    stage_run(stage, 10);
+    EXPECT(stage, stage_elected(campaign) && stage_stands(stage, L, campaign->result.token) == 2);
+    return campaign->result.token;
+}
+
+static void expect_no_committed_lease(struct stage *stage)
+{
+    for (unsigned node = 0; node < stage->sim->n_nodes; node++) {
+        EXPECT(stage, node_tenure(stage->sim, node, 0) == NULL);
+    }
+}
+
+/* The renewal finds the lease resigned on node 0, committed on node 1 and reserved on node 2 (I30). */
+void s30_renewal_beside_a_resignation(struct stage *stage)
+{
+    uint64_t token = elect_with_late_claim(stage);
+    stage_hold(stage, 1, 1);
+    stage_hold(stage, 1, 2);
+    const struct ask *resignation = stage_resign(stage, 1, L, token);
+    stage_run(stage, 10);
+    const struct ask *renewal = stage_extend(stage, 2, L, LONG_MS, token);
+    stage_run(stage, 10);
+    EXPECT(stage, stage_said(renewal, EA_OK) && renewal->result.token == token);
+    stage_release(stage, 1);
+    stage_release(stage, 0);
+    EXPECT(stage, stage_said(resignation, EA_OK));
+    expect_no_committed_lease(stage);
+}
+
+/* A handover has reached only node 1, and is rolled back after the resignation. In variant 1, node 0 is slow. */
+void s30_handover_beside_a_resignation(struct stage *stage)
+{
+    uint64_t token = elect_with_late_claim(stage);
+    stage_hold(stage, 2, 0);
+    stage_hold(stage, 2, 2);
+    const struct ask *handover = stage_handover(stage, 2, L, B, token);
+    stage_run(stage, 10);
+    if (stage->variant == 1) {
+        stage_hold(stage, 1, 0);
+    }
+    const struct ask *resignation = stage_resign(stage, 1, L, token);
+    stage_run(stage, 10);
+    stage_release(stage, 1);
+    EXPECT(stage, stage_said(resignation, EA_OK));
+    stage_release(stage, 2);
+    stage_release(stage, 0);
+    EXPECT(stage, handover->done && !stage_said(handover, EA_OK));
+    expect_no_committed_lease(stage);
+}
+
+/* A slot migration shifts the expiries of the lease keys, in a deployment without foreign agents (I30). */
+void s30_renewal_keeps_a_separated_token(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    agent_crash(sim, 0);
+    sim->flat_layout = true;
+    agent_boot(sim, 0);
+    stage_run(stage, 500);
+    uint64_t token = stage_crown(stage, 1, L, LONG_MS);
+    for (unsigned node = 0; node < sim->n_nodes; node++) {
+        sim->nodes[node].memory.keys[0].lease_expires_ms++;
+    }
+    const struct ask *invented = stage_extend(stage, 0, L, LONG_MS, token + 1000);
+    stage_run(stage, 20);
+    EXPECT(stage, invented->done && !stage_said(invented, EA_OK));
+    const struct ask *renewal = stage_extend(stage, 0, L, LONG_MS, token);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_said(renewal, EA_OK) && stage_stands(stage, L, token) == sim->n_nodes);
+}
