@@ -25,12 +25,15 @@ def start(agents, clock, settings, n_reports):
     return agent
 
 
-def restart(clock, agent, server, prepare=lambda: None):
-    before = count_ready(agent)
+def restart(clock, agent, server):
+    def has_rejoined():
+        lines = [line for line in list(agent.log)[before:] if "node is " in line]
+        return any('"state":"recovering"' in line for line in lines) and "node is ready" in lines[-1]
+
+    before = len(agent.log)
     server.kill()
     server.start()
-    prepare()
-    clock.wait_for(lambda: count_ready(agent) > before, "the restarted node")
+    clock.wait_for(has_rejoined, "the restarted node")
 
 
 def lasting_keys(nodes):
@@ -73,9 +76,17 @@ def test_a_rolling_restart_without_persistence_loses_nothing(agents, servers, cl
     for election in ELECTIONS:
         assert resign(writer, election, "a", token=store_data(writer, election))[0] == 200
     token = store_data(writer, "job")
+
+    def is_replicated():
+        """A write waits only for a majority, and a read repairs the rest."""
+        for election in [*ELECTIONS, "job"]:
+            writer.json("GET", f"/elections/default/{election}/checkpoint")
+        return all(len(lasting_keys(node)) == 3 * (len(ELECTIONS) + 1) for node in nodes)
+
+    clock.wait_for(is_replicated, "every key on every node")
     writer.stop()
     agent = start(agents, clock, settings, n_reports)  # it has never used the idle elections
-    expected = lasting_keys([server for node in nodes for server in node])
+    expected = lasting_keys(nodes[0])
     for node in nodes:
         for server in node:
             restart(clock, agent, server)

@@ -406,8 +406,8 @@ def test_a_repair_replaces_only_a_lower_tenure_and_only_by_force(node):
     assert (node.lease(), node.tenure()) == ("A", f"100 {owner(2)} A")
 
 
-def test_a_bare_lease_is_overwritten_only_by_force_and_only_the_candidates_own(node):
-    for who, force, answer in (("B", 1, "other"), ("B", 0, "other"), ("A", 0, "other"), ("A", 1, "ok")):
+def test_a_bare_lease_is_overwritten_only_if_it_is_the_candidates_own(node):
+    for who, force, answer in (("B", 1, "other"), ("B", 0, "other"), ("A", 0, "ok"), ("A", 1, "ok")):
         node.bare(who)
         assert node.repair("A", 100, owner(1), force=force) == [answer]
         assert (node.lease(), node.tenure()) == (who, f"100 {owner(1)} A" if answer == "ok" else None)
@@ -496,8 +496,9 @@ def test_an_undo_leaves_what_a_foreign_agent_prolonged_or_gave(node):
     assert node.undo("A", (99, owner(1))) == ["ok"]
     assert node.lease() == "A", "its tenure does not count, and is another's all the same"
     assert node.undo("A", (100, owner(1))) == ["ok"]
-    assert node.lease() is None
+    assert node.lease() == "A", "the leader may rely on the foreign renewal of this claim"
     for expiry in (["PX", 90000], []):
+        node.call("DEL", "p/tenure/default/e")
         node.call("SET", "p/e", "A", *expiry)
         assert node.undo("A") == ["ok"]
         assert node.lease() == "A", "no set of ours lasts so long"
