@@ -157,7 +157,7 @@ void s31_node_waits_for_its_data(struct stage *stage)
     for (unsigned node = 0; node <= stage->variant; node++) {
         stage_restart(stage, node, MEMORY_EMPTY);
     }
-    for (int64_t ms = 0; ms < 5 * LONG_MS; ms += LONG_MS / 2) {
+    for (int64_t ms = 0; ms < INT64_C(5) * LONG_MS; ms += LONG_MS / 2) {
         stage_run(stage, LONG_MS / 2);
         const struct ask *renewal = stage_extend(stage, 0, L, LONG_MS, token);
         stage_run(stage, 20);

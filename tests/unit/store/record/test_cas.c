@@ -410,6 +410,36 @@ static void a_read_that_began_during_a_holdoff_is_repeated_after_it(void **state
     }
 }
 
+/* An agent releases an undelivered lease unless the campaign reports it as renewed. */
+static void a_grant_with_a_lost_reply_is_new_only_if_no_other_process_has_renewed_it(void **state)
+{
+    const struct cas_record vacant = {.version = "2", .token = 2, .last = ACTION_RESIGNED};
+    for (unsigned was_renewed = 0; was_renewed < 2; was_renewed++) {
+        open_store();
+        feed("election/k/e", &vacant);
+        const struct election_request *request = submit(OP_CAMPAIGN, "a");
+        assert_string_equal(fx.history, "w");
+        struct cas_record stored = {.owned = NULL};
+        cas_record_copy(&stored, &fx.written);
+        stored.version[0] = '3';
+        stored.renewed.us += was_renewed;
+        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_UNKNOWN, .reason = "connection lost"});
+        advance_ms(1000);
+        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_DONE, .record = &stored});
+        advance_ms(1);
+        if (was_renewed) {
+            fx.written.version[0] = '4';
+            cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_DONE, .record = &fx.written});
+            advance_ms(1);
+        }
+        assert_string_equal(fx.history, was_renewed ? "wrw0" : "wr0");
+        assert_true(request->elected && request->lease.token == (uint64_t)stored.token);
+        assert_int_equal(request->renewed, was_renewed);
+        cas_record_fini(&stored);
+        close_store();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -424,6 +454,7 @@ int main(void)
         cmocka_unit_test(a_lease_that_was_renewed_here_is_foreign_unless_the_process_is_private),
         cmocka_unit_test(a_write_back_restores_a_lease_whose_resignation_was_lost),
         cmocka_unit_test(a_read_that_began_during_a_holdoff_is_repeated_after_it),
+        cmocka_unit_test(a_grant_with_a_lost_reply_is_new_only_if_no_other_process_has_renewed_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
