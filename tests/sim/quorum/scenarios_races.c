@@ -26,6 +26,36 @@ void s30_adopted_claim_is_not_released(struct stage *stage)
     EXPECT(stage, stage_stands(stage, A, token) == 3);
 }
 
+/*
+ * Two campaigns of one candidate choose the same token. The one that loses takes ownership of the other's claim,
+ * and then fails (I10). In variant 1, it gets no reply to that RENEW.
+ */
+void s30_same_token_is_not_undone(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    (void)stage_campaign(stage, 0, A, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_run(stage, 1);
+    uint64_t token = sim->agents[0].conns[0]->out->copy.token;
+    for (unsigned node = 0; node < sim->n_nodes; node++) { /* the other campaign's claims arrive first */
+        struct keys *keys = &sim->nodes[node].memory.keys[0];
+        keys->lease_expires_ms += LONG_MS;
+        keys->fence = token;
+        keys->grant = (struct tenure_key){
+            .exists = true, .name = A, .claim = {token, {1, 1}}, .expires_ms = keys->lease_expires_ms};
+    }
+    stage_run(stage, 1);
+    sim->nodes[1].failing_until = sim->nodes[2].failing_until = sim->now + 2 * US_PER_MS * TIMEOUT_MS;
+    stage_run(stage, 1);
+    if (stage->variant == 1) {
+        stage_hold_answers(stage, 0);
+        stage_run(stage, 10);
+        network_cut(sim, 0, 0, 0);
+    }
+    stage_run(stage, TIMEOUT_MS + SHORT_MS);
+    EXPECT(stage, token != 0 && stage_stands(stage, A, token) == 3);
+}
+
 /* Elects L through agent 0. Node 2 has the reservation, and its claim is held back. */
 static uint64_t elect_with_late_claim(struct stage *stage)
 {

@@ -30,6 +30,7 @@ struct quorum;
     FAULT(undo_before_reply)   /* bug: the undo for an unresponsive node is dropped */               \
     FAULT(refill_unchecked)    /* bug: a renewal rewrites a missing lease despite a higher token */  \
     FAULT(undo_earlier_lease)  /* bug: the undo of a lost SET removes an earlier lease */            \
+    FAULT(token_proves_claim)  /* bug: a campaign undoes any claim that has its token */             \
     FAULT(release_adopted)     /* bug: an agent releases an earlier claim that it has adopted */     \
     FAULT(adopt_old_data)      /* bug: a campaign adopts a lease from recovering nodes */            \
     FAULT(renew_old_data)      /* bug: a renewal takes any token from recovering nodes */            \

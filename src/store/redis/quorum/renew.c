@@ -74,8 +74,8 @@ struct renew_counts {
 static bool is_refillable(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
     bool ready = !s->was_recovering || q->faults.count_recovering;
-    bool lacks_token =
-        s->result == QUORUM_MISSING || (s->result == QUORUM_UNCOMMITTED && !q->faults.renewal_claims);
+    bool keeps_token = a->request->token != 0 && !q->faults.renewal_claims; /* I30 */
+    bool lacks_token = s->result == QUORUM_MISSING || (s->result == QUORUM_UNCOMMITTED && keeps_token);
     return slot_is_current(a, s) && lacks_token && ready && s->refill == REFILL_NONE &&
            (s->fence <= a->expected_token || q->faults.refill_unchecked);
 }
@@ -325,8 +325,8 @@ static void evaluate_without_quorum(struct quorum *q, struct attempt *a, const s
 {
     struct renew_counts counts = count_replies(q, a);
     /* A slot migration can separate a lease from its token on every node. The fence still confirms the token. */
-    bool is_separated = !q->options.has_foreign_agents && a->request->token != 0 && counts.accepted > 0 &&
-                        counts.uncommitted >= q->majority;
+    bool is_separated =
+        !q->options.has_foreign_agents && counts.accepted > 0 && counts.uncommitted >= q->majority;
     bool has_holder = (counts.holding >= 1 || is_separated) && a->expected_token != 0;
     if (has_holder && counts.refillable > 0 &&
         counts.holding + counts.refilling + counts.refillable >= q->majority) {

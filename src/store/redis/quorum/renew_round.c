@@ -23,6 +23,19 @@ void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *
     attempt_send(q, a, s);
 }
 
+/*
+ * Returns true if the grant that RENEW found is this attempt's own claim. The token does not show that,
+ * because two campaigns of one candidate can choose the same token, such as the first above a node's floor.
+ */
+static bool is_own_claim(const struct quorum *q, const struct attempt *a, const struct quorum_reply *reply)
+{
+    bool is_own = quorum_owner_equal(reply->replaced, a->claim.owner) || q->faults.token_proves_claim;
+    for (unsigned i = 0; i < a->n_tried; i++) {
+        is_own = is_own || quorum_owner_equal(reply->replaced, a->tried[i].owner);
+    }
+    return is_own && attempt_tried(a, reply->token);
+}
+
 static void record_grant(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                          const struct quorum_reply *reply)
 {
@@ -33,13 +46,13 @@ static void record_grant(struct quorum *q, struct attempt *a, struct attempt_slo
     if (quorum_owner_cmp(reply->replaced, a->replaced) > 0) {
         a->replaced = reply->replaced;
     }
-    if (attempt_tried(a, reply->token)) {
+    if (is_own_claim(q, a, reply)) {
         return;
     }
     s->had_earlier_lease = true;
     /* I10: never undo a lease that existed before this attempt */
     s->written = q->faults.undo_adopted ? WRITE_CONFIRMED : WRITE_NONE;
-    if (q->faults.undo_adopted && a->n_tried < QUORUM_CLAIMS_MAX) {
+    if (q->faults.undo_adopted && a->n_tried < QUORUM_CLAIMS_MAX && !attempt_tried(a, reply->token)) {
         a->tried[a->n_tried++] = s->seen;
     }
     /*
@@ -87,6 +100,13 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
         s->left_ms = reply->left_ms;
         leader_track_expiry(q, a, s);
         s->written = WRITE_NONE;
+        break;
+    case QUORUM_LOST:
+        /* RENEW may have taken over another campaign's claim, which an undo would then match (I10). */
+        if (a->n_tried > 0 && !q->faults.token_proves_claim) {
+            s->had_earlier_lease = true;
+            s->written = WRITE_NONE;
+        }
         break;
     default:
         break;
