@@ -56,7 +56,7 @@ static void publish_state(const struct jobs_batch *batch)
     interrupt_set_state(describe_state(batch, state));
 }
 
-static void before_write(struct jobs_step *step)
+static void on_stored_change(struct jobs_step *step)
 {
     publish_state(CONTAINER_OF(step->job.session, struct jobs_batch, session));
 }
@@ -207,7 +207,7 @@ static void add_steps(struct jobs_batch *batch, const json_t *rows)
                                                      .name = object_text(row, "election")},
                                              .order = batch->order,
                                              .abandoned = {-1},
-                                             .before_write = before_write};
+                                             .on_stored_change = on_stored_change};
     }
 }
 

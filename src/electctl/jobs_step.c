@@ -94,6 +94,12 @@ static void report_request(struct ctl_job *job, bool was_pending)
     }
 }
 
+static void set_stored(struct jobs_step *step, enum jobs_stored stored)
+{
+    step->stored = stored;
+    step->on_stored_change(step);
+}
+
 static enum err write_change(struct jobs_step *step)
 {
     struct ctl_job *job = &step->job;
@@ -101,15 +107,14 @@ static enum err write_change(struct jobs_step *step)
     bool was_pending = job_has_request(&job->record);
     enum err err = apply(step, &job->record, pause_duration_us(step));
     if (err == EA_OK && step->change == JOB_CHANGE_WRITE) {
-        step->stored = step->stored == JOBS_STORED ? JOBS_STORED : JOBS_MAYBE_STORED;
+        set_stored(step, step->stored == JOBS_STORED ? JOBS_STORED : JOBS_MAYBE_STORED);
         step->first = job->record; /* The write can take effect even if it fails. */
-        step->before_write(step);
         err = jobs_lease_write(job);
     }
     if (err != EA_OK) {
         return err;
     }
-    step->stored = JOBS_STORED;
+    set_stored(step, JOBS_STORED);
     if (step->order->action == JOB_ACTION_PAUSE) {
         report_pause(step, previous_end);
         step->paused_until = job->record.paused_until;

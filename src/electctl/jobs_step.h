@@ -33,7 +33,7 @@ struct jobs_step {
     struct wall abandoned;     /* the start of an attempt whose runner has had time to return */
     struct mono vacant_since;
     bool was_held_by_runner; /* at the previous read */
-    void (*before_write)(struct jobs_step *step);
+    void (*on_stored_change)(struct jobs_step *step); /* called before any further request or output */
 };
 
 /*

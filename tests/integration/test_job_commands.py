@@ -6,6 +6,7 @@ import shlex
 import signal
 import subprocess
 import time
+import types
 import urllib.parse
 
 import pytest
@@ -15,11 +16,12 @@ from harness import clock as clocks
 from harness.alerts import RULES, Recording
 from harness.electctl import NO, WRONG_USE, YES, Electctl
 from harness.events import Events
+from harness.faulty_link import FaultyLink
 from harness.pairs import LONG, eventually, postgres_for
 from harness.postgres import PgBouncer
 from harness.previous import RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, released, released_file
 from harness.program import BUILD, NotYet, Program, wait_for
-from harness.redis_setup import all_count, servers  # noqa: F401
+from harness.redis_setup import all_count, managed, servers  # noqa: F401
 from harness.rest_calls import campaign, leader_of, resign
 from harness.run import HELD
 from harness.run_fixtures import at_noon, read  # noqa: F401
@@ -223,6 +225,17 @@ def test_an_interrupted_pause_reports_whether_it_is_stored(site, number):
         pause.signal(number)
         assert pause.ended() == -number and f"interrupted; the pause is {state}" in pause.output
         assert ("paused_until" in site.stored()) == (state == "stored")
+
+
+@on_one_agent
+def test_a_pause_is_reported_as_stored_as_soon_as_its_write_has_succeeded(site, managed):  # noqa: F811
+    site.write()
+    link = managed(FaultyLink(types.SimpleNamespace(port=site.agent.http_port)))
+    link.stall_requests("DELETE /election/")  # the resignation that follows the write
+    pause = site.start("jobs", "pause", "job", "--for=1h", target=("--host", f"http://127.0.0.1:{link.port}"))
+    pause.wait_for(lambda: link.stalled, "the resignation")
+    pause.signal(signal.SIGINT)
+    assert pause.ended() == -signal.SIGINT and "interrupted; the pause is stored" in pause.output
 
 
 def test_cancel_stores_the_pause_and_leaves_no_vacancy_before_the_old_deadline(site):
