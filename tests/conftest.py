@@ -165,9 +165,7 @@ def pytest_collection():
 
 def pytest_runtest_logstart() -> None:
     if programs := sys.modules.get("harness.program"):
-        for process, _ in programs.logs.copy().values():
-            process.poll()
-        programs.forget_logs()
+        programs.forget_earlier_tests()
 
 
 @pytest.hookimpl(hookwrapper=True)

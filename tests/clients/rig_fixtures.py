@@ -14,7 +14,7 @@ import pytest
 from fault_proxy import FaultProxy, violations
 from harness import certificates, sdk
 from harness.agent import Agent, free_port, wait_for
-from harness.program import Program
+from harness.program import Program, set_idle
 from harness.redis import Server
 from relay import Relay
 from scenario import fake_clock
@@ -169,6 +169,7 @@ class Rig:
         self.adapters.remove(adapter)
         if self.language != "go" and adapter.command == self.own_command() and len(self.idle[adapter.command]) < 2 and adapter.reset():
             self.idle[adapter.command].append(adapter)
+            set_idle(adapter.process)
         else:
             adapter.kill()
 

@@ -17,7 +17,7 @@ SAMPLE = """
 import pytest
 from harness.agent import Agent
 from harness.postgres import Postgres
-from harness.program import SEED, Program
+from harness.program import SEED, Program, set_idle
 from harness.proxy import Proxy
 from harness.redis import Server
 
@@ -28,15 +28,29 @@ def database():
     with Postgres() as server:
         yield server.start()
 
-def test_earlier(database):
+@pytest.fixture(scope="module")
+def reusable():
+    programs = [Program().run("sh", "-c", f"echo {text}; exec sleep 600") for text in ("unrelated", "reused")]
+    for program, name in zip(programs, ("the idle program", "the reused program")):
+        program.name = name
+        program.require_running()
+        program.wait_for(lambda: program.log, "the output")
+    yield programs
+    for program in programs:
+        program.kill()
+
+def test_earlier(database, reusable):
     Program().run("echo", "unrelated").ended()
+    for program in reusable:
+        set_idle(program.process)
 
 @pytest.mark.parametrize("name", ["it's a@b::c", "other"])
-def test_it(database, request, tmp_path, name):
+def test_it(database, reusable, request, tmp_path, name):
     if name != "other":
         agent = Agent(tmp_path / "agent").start()
         for server in agent, Server(tmp_path / "redis").start(), Proxy("nginx", tmp_path / "proxy", agent):
             request.addfinalizer(server.stop)
+        reusable[1].require_running()
         Program().run("seq", 1000).ended()
         pytest.fail(f"seed {SEED}")
 """
@@ -70,7 +84,7 @@ def test_python_test(checkout: pathlib.Path) -> None:
     (checkout / "tests/test_sample.py").write_text(SAMPLE)
     first, second = fail_and_repeat(checkout, "-m", "pytest", "tests", "-n", "1", "--dist", "loadgroup")
     logs = dict(re.findall(r"^-+ Log of ([^\n]*?)(?: on port \d+)? \(pid [^\n]*\n(.*?)(?=^-+ Log|^To repeat)", first, re.M | re.S))
-    assert logs.keys() == {"PostgreSQL", "the agent", "redis-server", "nginx", "the program"}, first
+    assert logs.keys() == {"PostgreSQL", "the agent", "redis-server", "nginx", "the program", "the reused program"}, first
     assert "ready to accept" in logs["PostgreSQL"] and '"level":"info"' in logs["the agent"] and "Ready to accept" in logs["redis-server"]
     assert logs["the program"].split() == [str(number) for number in range(971, 1001)] and "unrelated" not in first
     assert "seed 4711" in second and " 1 failed in " in second

@@ -22,6 +22,7 @@ SANITIZER = re.compile(r"(AddressSanitizer|LeakSanitizer|ThreadSanitizer|Undefin
 
 monitored = {}  # by Popen object; see monitor()
 logs = {}  # the process and its name, by the function that returns its output; see keep_log()
+idle = set()  # processes that are kept for reuse by a later test; see set_idle()
 EXITED_LOGS_MAX = 20
 LOG_TAIL_LINES = 30
 
@@ -55,14 +56,27 @@ def is_crash(status):
 def keep_log(process: subprocess.Popen, name: str, output: Callable[[], str]) -> None:
     """Adds the end of `output()` to the report of each test that fails while the process runs, or in which it exits."""
     logs[output] = process, name
+    idle.discard(process)
     forget_logs(keep=EXITED_LOGS_MAX)
 
 
-def forget_logs(keep: int = 0) -> None:
+def forget_logs(keep: int) -> None:
     """Releases the processes that have exited, and with them their pipes, except for the latest `keep`."""
     exited = [output for output, (process, _) in logs.copy().items() if process.returncode is not None]
     for output in exited[::-1][keep:]:
         logs.pop(output, None)
+
+
+def set_idle(process: subprocess.Popen) -> None:
+    """Omits the process from the reports of later tests, until one of them calls keep_log() or monitor() for it."""
+    idle.add(process)
+
+
+def forget_earlier_tests() -> None:
+    for output, (process, _) in logs.copy().items():
+        if process.poll() is not None or process in idle:
+            logs.pop(output, None)
+    idle.clear()
 
 
 def log_tails() -> Iterator[tuple[str, str]]:
