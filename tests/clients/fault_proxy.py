@@ -10,6 +10,7 @@ import socket
 import threading
 import time
 
+from harness import clock
 from harness.ports import free_port
 
 Request = collections.namedtuple("Request", "method path body at abandoned", defaults=[False])
@@ -124,7 +125,7 @@ def hang(exchange):
 def trickle(exchange):
     exchange.respond(200, b"{", length=60000)
     while True:
-        time.sleep(0.05)
+        clock.sleep(0.05)
         exchange.wfile.write(b" ")
 
 

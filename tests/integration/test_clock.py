@@ -1,6 +1,8 @@
 """The movable clock. Other tests conclude from an advance that nothing happened, so it must really reach the programs."""
 import contextlib
 import os
+import select
+import socket
 import sys
 
 import pytest
@@ -9,6 +11,7 @@ from harness.events import Events
 from harness.postgres import Postgres
 from harness.program import Program
 from harness.redis import Server
+from harness.slow_link import SlowLink
 from test_redis import campaign
 
 
@@ -73,3 +76,12 @@ def test_a_step_waits_for_a_program_that_is_still_starting(clock):
     program = Program().run(sys.executable, "-Sc", "sum(range(10**6)); print('done')")
     clock.advance(20)
     assert program.log == ["done"]
+
+
+def test_the_delay_of_a_proxy_follows_the_clock(clock):
+    with socket.create_server(("127.0.0.1", 0)) as server, SlowLink(server.getsockname()[1]) as link:
+        link.round_trip_s = 7200
+        server.settimeout(60)
+        with socket.create_connection(("127.0.0.1", link.port), 60) as client, server.accept()[0] as peer:
+            client.sendall(b"x")
+            clock.wait_for(lambda: select.select([peer], [], [], 0)[0], "the data", 7200, step=600)

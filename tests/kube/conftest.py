@@ -8,6 +8,7 @@ HERE = pathlib.Path(__file__).parent
 sys.path[:0] = [str(HERE), str(HERE.parent / "integration")]
 
 from harness import certificates  # noqa: E402
+from harness import clock as clocks  # noqa: E402
 from harness.agent import free_port  # noqa: E402
 from harness.clock import installed  # noqa: E402
 from harness.clock_fixtures import clock_first  # noqa: E402, F401
@@ -47,7 +48,7 @@ def kube_servers():
 
     def make(**options):
         # A port of this process alone: while a server is down nobody else's may answer in its place.
-        made.append(KubeApi(port=free_port(), **options))
+        made.append(KubeApi(port=free_port(), clock=clocks, **options))
         return made[-1]
 
     yield make

@@ -8,7 +8,8 @@ import socket
 
 import pytest
 
-from kubeapi import contract
+from elector import pod
+from kubeapi import BY_KIND, contract
 
 pytestmark = pytest.mark.thorough
 
@@ -52,3 +53,14 @@ def test_a_request_without_required_fields_is_recorded(kube, program):
     assert create(kube, "x", **{"User-Agent": program}) == 201
     assert {"create leases x: no Content-Type", "create leases x: no renewTime"} <= set(kube.violations)
     kube.violations.clear()
+
+
+def test_pod_termination_and_garbage_collection_follow_the_clock(kube_servers, clock):
+    kube = kube_servers(gc_seconds=3600, kubelet_seconds=3600)
+    uid = kube.put(pod("owner", nodeName="node"))["metadata"]["uid"]
+    owners = [{"apiVersion": "v1", "kind": "Pod", "name": "owner", "uid": uid}]
+    kube.put({**lease("x"), "metadata": {"name": "x", "ownerReferences": owners}})
+    kube.store.delete(BY_KIND["Pod"], "default", "owner", {})
+    for kind, name in ("Pod", "owner"), ("Lease", "x"):
+        assert kube.get(kind, name)
+        clock.wait_for(lambda: not kube.get(kind, name), f"the {kind} to be deleted", 7200, step=600)

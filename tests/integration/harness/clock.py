@@ -4,8 +4,11 @@ The time runs at its normal rate, so retries and other short timers need no help
 ones, with tests/conformance/server_clock.c preloaded.
 
 In a test that uses the `clock` fixture, every Agent, Redis server, Sentinel, PostgreSQL server and PgBouncer that starts is on the
-clock. Other C programs need `env={**env, **clock.environment()}`. The test process itself stays on real time. All clients of a
-Redis server must be on its clock, or they take an advance for a clock step and start a recovery.
+clock. Other C programs need `env={**env, **clock.environment()}`. All clients of a Redis server must be on its clock, or they take an
+advance for a clock step and start a recovery.
+
+The test process itself stays on real time. Its fake servers and proxies use this module's monotonic(), sleep() and wait_until(), because
+an advance of many seconds can take less real time than their shortest delay. In a test without a clock, these use real time.
 """
 import array
 import concurrent.futures
@@ -42,6 +45,22 @@ def advance_until(condition, what, seconds=60):
     return current.wait_for(condition, what, seconds) if current else wait_for(condition, what, seconds)
 
 
+def monotonic():
+    return current.monotonic() if current else time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
+def sleep(seconds):
+    (current or time).sleep(seconds)
+
+
+def wait_until(condition, end):
+    """Waits on a locked threading.Condition until monotonic() reaches `end`. It can return earlier, so call it in a loop."""
+    if current:
+        current.wait_until(condition, end)
+    else:
+        condition.wait(end - monotonic())
+
+
 def children_of(pid, thread):
     with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(f"/proc/{pid}/task/{thread}/children", "rb", buffering=0) as file:
         return set(map(int, file.read().split()))
@@ -76,7 +95,7 @@ class Clock:
         self.known_id = None  # find_threads() has seen every thread up to this ID
         self.threads = {}
         self.unwatched = set()
-        self.moved = threading.Condition()
+        self.waiting = []  # the conditions of the threads in wait_until()
 
     def close(self):
         self.forget_threads()
@@ -145,16 +164,22 @@ class Clock:
     def sleep(self, seconds):
         """For the test's other threads: returns when this clock is `seconds` later."""
         end = self.monotonic() + seconds
-        with self.moved:
-            while (left := end - self.monotonic()) > 0:
-                self.moved.wait(left)
+        with (moved := threading.Condition()):
+            while self.monotonic() < end:
+                self.wait_until(moved, end)
+
+    def wait_until(self, condition, end):
+        self.waiting.append(condition)  # before reading the time, so that no step is missed
+        condition.wait(end - self.monotonic())
+        self.waiting.remove(condition)
 
     def add(self, us):
         self.shared.mono_us += us
         os.write(self.wake, b".")
         os.read(self.wake, 1)
-        with self.moved:
-            self.moved.notify_all()
+        for condition in set(self.waiting.copy()):
+            with condition:
+                condition.notify_all()
         self.settle()
 
     def settle(self, passes=2):

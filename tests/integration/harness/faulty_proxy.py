@@ -4,9 +4,9 @@ import dataclasses
 import json
 import math
 import re
-import time
 import types
 
+from harness import clock
 from harness.replicated import Endpoint
 
 CAUSE = "injected failure"
@@ -44,7 +44,7 @@ class FaultyProxy(Endpoint):
 
     def relay(self, data, source, sink):
         text = data.decode(errors="replace")
-        time.sleep(sum(seconds for pattern, seconds in self.delays.items() if re.match(pattern, text, re.DOTALL)))
+        clock.sleep(sum(seconds for pattern, seconds in self.delays.items() if re.match(pattern, text, re.DOTALL)))
         fault = next((fault for fault in self.faults if fault.hits < fault.times and re.match(fault.pattern, text, re.DOTALL)), None)
         if fault is None:
             sink.sendall(data)

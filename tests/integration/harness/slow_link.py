@@ -3,8 +3,8 @@ import contextlib
 import queue
 import socket
 import threading
-import time
 
+from harness import clock
 from harness.ports import free_port
 
 
@@ -44,13 +44,13 @@ class SlowLink(contextlib.AbstractContextManager):
     def receive(self, source, in_flight):
         with contextlib.suppress(OSError):
             while data := source.recv(1 << 16):
-                in_flight.put((time.monotonic() + self.round_trip_s / 2, data))
+                in_flight.put((clock.monotonic() + self.round_trip_s / 2, data))
         in_flight.put(None)
 
     @staticmethod
     def deliver(sink, in_flight):
         with contextlib.suppress(OSError):
             for due, data in iter(in_flight.get, None):
-                time.sleep(max(0, due - time.monotonic()))
+                clock.sleep(max(0, due - clock.monotonic()))
                 sink.sendall(data)
             sink.shutdown(socket.SHUT_RDWR)

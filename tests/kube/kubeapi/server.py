@@ -20,7 +20,7 @@ from .faults import Faults
 from .objects import (BY_KIND, BY_PLURAL, RESOURCES, ApiError, Resource, bad_request, details, expired, failed, field_selector, forbidden,
                       label_selector, unknown_path)
 from .rbac import Rbac
-from .store import Store
+from .store import RealClock, Store
 
 BODY_MAX_BYTES = 3 * 1024 * 1024
 TRUE = ("1", "t", "T", "true", "TRUE", "True")  # what Go's ParseBool takes
@@ -252,7 +252,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.hang_if_silenced()
         for fault in self.api.faults.find(self.facts):
             spec = fault.spec
-            time.sleep(spec.get("delay", 0))
+            self.api.store.clock.sleep(spec.get("delay", 0))
             if "barrier" in spec:
                 spec["barrier"].wait()
             if spec.get("hang"):
@@ -466,8 +466,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def follow(self, resource, namespace, matches, version, bookmarks, timeout, epoch):
         """Sends events until the time is over or the client gone; an error that ends the watch, or None."""
         store, api = self.api.store, self.api
-        end = time.monotonic() + timeout
-        next_bookmark = time.monotonic() + api.bookmark_seconds
+        end = store.clock.monotonic() + timeout
+        next_bookmark = store.clock.monotonic() + api.bookmark_seconds
         while True:
             try:
                 events, seen = ([], version) if api.watches_frozen else store.events_after(version, resource, namespace, matches)
@@ -476,7 +476,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             for kind, obj in events:
                 self.chunk({"type": kind, "object": obj})
             version = seen
-            now = time.monotonic()
+            now = store.clock.monotonic()
             if bookmarks and (now >= next_bookmark or now >= end):
                 self.chunk({"type": "BOOKMARK", "object": {
                     "kind": resource.kind, "apiVersion": resource.api_version,
@@ -492,7 +492,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 raise Cut
             with store.lock:
                 if (store.version == version or api.watches_frozen) and api.watch_epoch == epoch and not store.closed:
-                    store.changed.wait(min(0.1, end - now, max(0.001, next_bookmark - now) if bookmarks else 0.1))
+                    store.clock.wait_until(store.changed, min(now + 0.1, end, max(now + 0.001, next_bookmark) if bookmarks else end))
 
     # --- the door for tests ---
 
@@ -521,10 +521,10 @@ class Server(http.server.ThreadingHTTPServer):
 
 class KubeApi:
     def __init__(self, port=0, cert=None, key=None, client_ca=None, tokens=None, passwords=None, bookmark_seconds=60.0, gc_seconds=0.02,
-                 kubelet_seconds=0.05):
+                 kubelet_seconds=0.05, clock=RealClock):
         """tokens: bearer token -> user name; passwords: user name -> password (basic). With neither, nor a client CA, nobody is asked who
         they are."""
-        self.store = Store(gc_seconds, kubelet_seconds)
+        self.store = Store(clock, gc_seconds, kubelet_seconds)
         self.faults, self.rbac = Faults(), Rbac()
         self.tokens, self.passwords, self.client_ca = dict(tokens or {}), dict(passwords or {}), client_ca
         self.bookmark_seconds = bookmark_seconds

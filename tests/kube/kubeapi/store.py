@@ -39,9 +39,21 @@ class Event:
         self.version, self.type, self.resource, self.key, self.obj, self.before = version, type_, resource, key, obj, before
 
 
+class RealClock:
+    """The default clock for the server's delays. The module harness.clock has the same functions."""
+
+    monotonic = staticmethod(time.monotonic)
+    sleep = staticmethod(time.sleep)
+
+    @staticmethod
+    def wait_until(condition, end):
+        condition.wait(end - time.monotonic())
+
+
 class Store:
-    def __init__(self, gc_seconds=0.02, kubelet_seconds=0.05):
+    def __init__(self, clock, gc_seconds, kubelet_seconds):
         """kubelet_seconds: how long a deleted pod that was on a node takes to go (None: for ever)."""
+        self.clock = clock
         self.lock = threading.RLock()
         self.changed = threading.Condition(self.lock)
         self.version = 1000
@@ -52,7 +64,7 @@ class Store:
         self.gc_seconds, self.kubelet_seconds = gc_seconds, kubelet_seconds
         self.gc_paused = False
         self.closed = False
-        self.gc_wanted = threading.Event()
+        self.gc_wanted, self.is_gc_wanted = threading.Condition(self.lock), False
         self.later = []  # (when, key, uid): pods whose kubelet will be done
         self.worker = threading.Thread(target=self._work, daemon=True)
         self.worker.start()
@@ -61,7 +73,7 @@ class Store:
 
     def close(self):
         self.closed = True
-        self.gc_wanted.set()
+        self._wake_worker()
         self.worker.join()
         with self.lock:
             self.changed.notify_all()
@@ -80,7 +92,7 @@ class Store:
             self.objects[key] = obj
         self.history.append(Event(self.version, type_, resource, key, obj, before))
         self.changed.notify_all()
-        self.gc_wanted.set()
+        self._wake_worker()
         return obj
 
     def create(self, resource, namespace, body, dry_run=False):
@@ -218,8 +230,8 @@ class Store:
                                            generation=old["metadata"]["generation"] + 1)
                     obj = self._commit("MODIFIED", resource, key, obj, old)
                 if self.kubelet_seconds is not None:
-                    self.later.append((time.monotonic() + self.kubelet_seconds, key, obj["metadata"]["uid"]))
-                    self.gc_wanted.set()
+                    self.later.append((self.clock.monotonic() + self.kubelet_seconds, key, obj["metadata"]["uid"]))
+                    self._wake_worker()
                 return obj, False
             if old["metadata"].get("finalizers"):
                 if not old["metadata"].get("deletionTimestamp"):
@@ -254,24 +266,28 @@ class Store:
             if owners and not any((key[1], o["uid"]) in living or ("", o["uid"]) in living for o in owners):
                 yield key, obj
 
+    def _wake_worker(self):
+        with self.lock:
+            self.is_gc_wanted = True
+            self.gc_wanted.notify()
+
     def _work(self):
         while not self.closed:
-            wait = None
             with self.lock:
-                if self.later:
-                    wait = max(0, min(at for at, _, _ in self.later) - time.monotonic())
-            self.gc_wanted.wait(wait)
-            self.gc_wanted.clear()
-            if self.closed:
-                return
-            with self.lock:
-                done = [entry for entry in self.later if entry[0] <= time.monotonic()]
+                if not self.is_gc_wanted and self.later:
+                    self.clock.wait_until(self.gc_wanted, min(at for at, _, _ in self.later))
+                elif not self.is_gc_wanted:
+                    self.gc_wanted.wait()
+                self.is_gc_wanted = False
+                if self.closed:
+                    return
+                done = [entry for entry in self.later if entry[0] <= self.clock.monotonic()]
                 for entry in done:
                     self.later.remove(entry)
                     self._remove(entry[1], entry[2])
                 doomed = [] if self.gc_paused else [(k, o["metadata"]["uid"]) for k, o in self._orphans()]
             if doomed:
-                time.sleep(self.gc_seconds)
+                self.clock.sleep(self.gc_seconds)
                 with self.lock:
                     still = {(k, o["metadata"]["uid"]) for k, o in self._orphans()}
                     for key, uid in doomed:
@@ -288,7 +304,7 @@ class Store:
 
     def pause_gc(self, paused):
         self.gc_paused = paused
-        self.gc_wanted.set()
+        self._wake_worker()
 
     # --- reads ---
 
