@@ -32,7 +32,7 @@ struct jobs_step {
     struct wall awaited;       /* the start of the attempt of JOBS_PHASE_RUNNER */
     struct wall abandoned;     /* the start of an attempt whose runner has had time to return */
     struct mono vacant_since;
-    bool was_held_by_runner; /* at the previous read */
+    bool was_held_by_runner;                          /* at the previous read */
     void (*on_stored_change)(struct jobs_step *step); /* called before any further request or output */
 };
 
