@@ -25,9 +25,10 @@ def start(agents, clock, settings, n_reports):
     return agent
 
 
-def restart(clock, agent, server):
+def restart(clock, agent, server, cluster=()):
+    """Ignores the log lines of other nodes, because a slower worker thread can still report the recovery of the previous one."""
     def has_rejoined():
-        lines = [line for line in list(agent.log)[before:] if "node is " in line]
+        lines = [line for line in list(agent.log)[before:] if "node is " in line and any(f'"node":"127.0.0.1:{one.port}"' in line for one in (server, *cluster))]
         return any('"state":"recovering"' in line for line in lines) and "node is ready" in lines[-1]
 
     before = len(agent.log)
@@ -89,7 +90,7 @@ def test_a_rolling_restart_without_persistence_loses_nothing(agents, servers, cl
     expected = lasting_keys(nodes[0])
     for node in nodes:
         for server in node:
-            restart(clock, agent, server)
+            restart(clock, agent, server, cluster=node if mode == "cluster" else ())
             assert lasting_keys(node) == expected
             clock.wait_for(lambda: extend(agent, "job", "a", TERM, token=token)[0] == 200, "the renewal")
     for election in ELECTIONS:
