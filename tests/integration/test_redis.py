@@ -1,4 +1,5 @@
 """The agent on real Redis servers: every mode, and every way in which servers go wrong."""
+import contextlib
 import socket
 import threading
 import time
@@ -396,8 +397,8 @@ def test_what_is_no_redis_is_named(agents, servers, clock):
                 connection, _ = listener.accept()
             except OSError:
                 return
-            connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
-            connection.close()
+            with connection, contextlib.suppress(ConnectionError):
+                connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
 
     threading.Thread(target=serve, daemon=True).start()
     agent = agents(**on([f"redis://127.0.0.1:{listener.getsockname()[1]}", *servers(2)])).start(clock=clock)
