@@ -67,7 +67,7 @@ class Host(Program):
         assert agent.json("DELETE", self.path, {"leader": agent.json("GET", self.path)[1]["leader"]})[0] == 200
 
     def set_dns(self, state: str) -> None:
-        """`state` is an address, "fails" or "hangs". An address also completes the lookups that hang."""
+        """`state` is an address, "fails" (with "no such name") or "hangs". An address also completes the lookups that hang."""
         fresh, old = self.hosts.with_suffix(".new"), self.hosts.with_suffix(".old")
         if state == "fails":
             self.hosts.unlink()

@@ -44,12 +44,12 @@ func serveDNS(conn net.Conn) {
 	copy(message[2:], []byte{0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0})
 	if isTypeA := message[end-3] == 1; isTypeA {
 		entry, _ := os.ReadFile(os.Args[3])
-		address, _, found := strings.Cut(string(entry), " ")
-		if !found {
-			return
+		if address, _, found := strings.Cut(string(entry), " "); found {
+			message[7]++
+			message = append(append(message, 0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4), net.ParseIP(address).To4()...)
+		} else {
+			message[3] |= 3 // no such name
 		}
-		message[7]++
-		message = append(append(message, 0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4), net.ParseIP(address).To4()...)
 	}
 	_, _ = conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(message))), message...))
 }

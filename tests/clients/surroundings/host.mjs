@@ -13,7 +13,8 @@ let fault
 
 function resolveFrom(require, file) {
   require('node:dns').lookup = (_host, _options, done) =>
-    require('node:fs').readFile(file, 'utf8', (error, text) => done(error, text?.split(' ')[0].split(',').map((address) => ({ address, family: 4 }))))
+    require('node:fs').readFile(file, 'utf8', (error, text) =>
+      done(error && Object.assign(error, { code: 'ENOTFOUND' }), text?.split(' ')[0].split(',').map((address) => ({ address, family: 4 }))))
   const { prototype } = require('node:net').Socket
   const [{ connect }, thread] = [prototype, require('node:worker_threads').isMainThread ? 'main' : 'renewal']
   prototype.connect = function (...args) {

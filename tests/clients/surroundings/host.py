@@ -27,7 +27,10 @@ def log(record: logging.LogRecord) -> bool:
 
 
 def resolve(host: str, *arguments: Any) -> Any:
-    return getaddrinfo(hosts.read_text().split()[0] if host == "agents.test" and not arguments[-1] else host, *arguments)
+    try:
+        return getaddrinfo(hosts.read_text().split()[0] if host == "agents.test" and not arguments[-1] else host, *arguments)
+    except FileNotFoundError:
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known") from None
 
 
 def failing(function: Callable[..., Any], during: str, error: type[Exception]) -> Callable[..., Any]:
