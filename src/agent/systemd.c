@@ -106,7 +106,7 @@ enum err agent_check_sockets(const struct agent *agent, struct error *error)
 
 /*
  * How long startup waits for the store before it accepts connections anyway, so that clients get an error
- * instead of hanging.
+ * instead of hanging. It does not wait after a permanent error, such as a rejected password.
  */
 #define READY_TIMEOUT_MS 10000
 #define READY_POLL_MS    10
@@ -114,7 +114,9 @@ enum err agent_check_sockets(const struct agent *agent, struct error *error)
 static void poll_readiness(struct loop *loop, struct loop_timer *timer)
 {
     struct agent *agent = CONTAINER_OF(timer, struct agent, ready_timer);
-    if (agent->n_passed > 0 && !api_store_ready(agent->api) &&
+    struct store_status status;
+    store_status(agent->store, &status);
+    if (agent->n_passed > 0 && !api_store_ready(agent->api) && !status.permanent &&
         mono_before(loop_now(loop), agent->ready_deadline)) {
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), READY_POLL_MS));
         return;

@@ -150,3 +150,17 @@ def test_starting_on_healthy_redis_servers_reports_no_outage(tmp_path):
         for _ in range(10):
             assert [replica.has_exited() for replica in [replicas.add() for _ in range(3)]] == [0, 0, 0]
         assert [replica.agent_log for replica in replicas.all if "store is unavailable" in replica.agent_log] == []
+
+
+@pytest.mark.parametrize("language, server", [("python", "postgresql"), ("go", "redis"), ("typescript", "redis"), ("java", "redis")])
+def test_the_first_error_names_a_rejected_password(tmp_path, language, server):
+    with contextlib.ExitStack() as stack:
+        if server == "postgresql":
+            url, cause = stack.enter_context(Postgres()).start().url(password="wrong"), "authentication failed"
+        else:
+            redis = Server(tmp_path / "redis", "--requirepass", "secret")
+            stack.callback(redis.stop)
+            url, cause = redis.start().url.replace("//", "//:wrong@"), "WRONGPASS"
+        replica = stack.enter_context(Replicas(tmp_path, service(language), url)).add(LONG_TERM_S)
+        errors = replica.wait_for(lambda: re.findall("request to agent failed.*", replica.output), "the first error", STARTUP_S)
+        assert cause in errors[0]
