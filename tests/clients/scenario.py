@@ -14,6 +14,7 @@ HERE = pathlib.Path(__file__).parent
 with_asyncio = pytest.mark.parametrize("language", [*sdk.LANGUAGES, "asyncio"])
 
 TERM = 6000  # must be renewed during the test, and tolerates a delay of 3 s
+TERM_BELOW_TIMEOUT = 4900  # ends before a library's checkpoint request times out
 SHORT_TERM = 3000  # must expire during the test
 
 

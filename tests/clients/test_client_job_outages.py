@@ -5,13 +5,13 @@ import time
 
 import pytest
 
-from fault_proxy import forward, unavailable, violations
+from fault_proxy import forward, hang, unavailable, violations
 from harness.agent import BUILD, wait_for
 from harness.postgres import PgBouncer, Postgres
 from job_programs import LONG_TERM, last_attempt, store_checkpoint
 from job_scenario import (completions, every_language, has_checked, has_result, inject, is_vacant, job_of, lease, other_attempt, owed, revoke, sent,
                           with_asyncio, with_members)
-from scenario import SHORT_TERM, TERM
+from scenario import SHORT_TERM, TERM, TERM_BELOW_TIMEOUT
 
 timed = pytest.mark.timed
 thorough = pytest.mark.thorough
@@ -122,6 +122,20 @@ def test_a_result_outlasts_an_outage_of_several_terms_unless_the_jobs_are_closed
     has_result(agent, "succeeded", 0, 1, "a")
     assert completions([patient]) == [slot.at] and "cannot record the result" not in patient.output
     assert last_attempt(agent, "closed")[0] == "running" and "cannot record the result" in closed.output
+
+
+@thorough
+@timed
+@every_language
+def test_a_result_outlasts_a_silent_connection_although_the_jobs_are_closed(bare_rig, start):
+    agent, proxy, slot = bare_rig.agent, bare_rig.proxy, owed(bare_rig.agent)
+    replica = start("a", proxy.url, term=TERM_BELOW_TIMEOUT).add("report", slot.schedule, "unaware").supervise()
+    replica.expect("started")
+    proxy.faults["PUT"] = [hang]
+    replica.send("close")
+    time.sleep(0.3)  # close has no event for its start
+    replica.ask("open", "closed")
+    assert last_attempt(agent, "report")[0] == "succeeded" and "cannot record the result" not in replica.output
 
 
 @thorough

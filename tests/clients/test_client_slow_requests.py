@@ -6,7 +6,7 @@ import pytest
 
 from fault_proxy import delay, hang
 from harness.agent import wait_for
-from scenario import ask
+from scenario import TERM_BELOW_TIMEOUT, ask
 
 WARNING = "renewal is slow; check the agent's log for a slow store"
 
@@ -26,6 +26,14 @@ def test_a_checkpoint_write_leaves_a_silent_agent(rig):
     rig.proxy.faults["PUT"] = [hang]
     ask(leader, "write_checkpoint first", "written")
     assert len(rig.proxy.sent("PUT")) == 1
+
+
+@pytest.mark.thorough
+def test_a_checkpoint_write_is_repeated_once_after_a_connection_was_silent_for_a_term(rig):
+    leader = rig.leader(term=TERM_BELOW_TIMEOUT)
+    rig.proxy.faults["PUT"] = [hang]
+    ask(leader, "write_checkpoint first", "written")
+    assert len(rig.proxy.sent("PUT")) == 2
 
 
 @pytest.mark.thorough

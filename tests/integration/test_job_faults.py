@@ -69,7 +69,7 @@ def test_without_a_limit_on_attempts_a_job_runs_although_its_start_was_not_recor
 
 @pytest.mark.parametrize("applied", [False, True], ids=["rejected", "applied"])
 def test_a_failed_write_of_the_start_does_not_use_up_an_attempt(job, store, proxy, clock, applied):  # noqa: F811
-    proxy.fail(START, times=1, applied=applied)
+    proxy.fail(START, times=2, applied=applied)
     run = job(DAILY, "--attempts=1", at=proxy, command="echo started; read line; true", stdin=subprocess.PIPE)
     clock.wait_for(lambda: "started" in run.log or not run.running(), "the command to start")
     assert run.running() and "cannot record the attempt" in run.output, run.output

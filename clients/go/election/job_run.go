@@ -144,12 +144,12 @@ func (r *jobRun) stepAside() {
 	<-r.returned
 }
 
-// storeResult retries through an outage of any length, or for one term after Close.
+// storeResult retries through an outage of any length, or after Close for one term and two tries.
 func (r *jobRun) storeResult(cleanUp func()) (stored record, ok bool) {
 	j := r.job
 	var closing stopwatch
 	var err error
-	for closing == nil || closing() < j.opts.Term {
+	for tries := 0; closing == nil || tries < 2 || closing() < j.opts.Term; tries++ {
 		if closing == nil && j.owner.closed.Err() != nil {
 			closing = j.opts.Clock.start()
 		}

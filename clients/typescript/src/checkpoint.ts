@@ -34,14 +34,15 @@ export function checkpointOf(
     const failures = new Monitor(config)
     const elapsed = startStopwatch()
     try {
-      for (;;) {
+      for (let isRetry = false; ; isRetry = true) {
         try {
           const reply = await tryEachEndpoint(client, method, body)
           failures.recovered()
           return reply
         } catch (error) {
           // No lease survives an outage of a whole term, so only this request is failing.
-          const hopeless = untilGraceMs() <= 0 || elapsed() >= config.termMs
+          // One silent connection can use up a short term, so there is always one retry.
+          const hopeless = untilGraceMs() <= 0 || (isRetry && elapsed() >= config.termMs)
           if (hopeless || !(error instanceof UnavailableError)) throw error
           failures.requestFailed(error)
           await sleep(Math.min(retryDelayMs(), untilGraceMs()))

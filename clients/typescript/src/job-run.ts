@@ -119,13 +119,14 @@ export class Run {
     await session.release()
   }
 
-  /** Retries through an outage of any length, or for one term after `close`. */
+  /** Retries through an outage of any length, or after `close` for one term and two tries. */
   async #storeResult(outcome: Outcome, endedAt: number, cleanUp: () => unknown) {
     const { config, plan, session, monitor, runtime } = this.job
     const isObsolete = async () =>
       !plan.finish(this.record, await session.readRecord(), outcome, '', endedAt)
     let failure: unknown
-    for (let closing: Stopwatch | undefined; !closing || closing() < config.termMs;) {
+    let closing: Stopwatch | undefined
+    for (let tries = 0; !closing || tries < 2 || closing() < config.termMs; tries++) {
       const began = startStopwatch()
       if (runtime.closed.aborted) closing ??= began
       try {

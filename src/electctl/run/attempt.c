@@ -113,11 +113,26 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
     return EA_OK;
 }
 
-static enum err write_record(const struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES])
+static bool is_lease_lost(enum err err)
+{
+    return err == EA_HELD || err == EA_NOT_FOUND;
+}
+
+/* Repeats a failed write for `retry_ms`, and at least once, because one write can use up that time. */
+static enum err write_record(const struct run_attempt *attempt, int64_t retry_ms,
+                             char reason[ELECTION_TEXT_BYTES])
 {
     char text[JOB_RECORD_BYTES];
+    struct mono deadline = mono_add_ms(clock_mono(&clock_system), retry_ms);
     job_record_format(&attempt->record, text);
-    return job_write_checkpoint(attempt->leadership->election, attempt->token, text, reason);
+    for (bool is_retry = false;; is_retry = true) {
+        enum err err = job_write_checkpoint(attempt->leadership->election, attempt->token, text, reason);
+        if (err == EA_OK || is_lease_lost(err) ||
+            (is_retry && !mono_before(clock_mono(&clock_system), deadline))) {
+            return err;
+        }
+        (void)poll(NULL, 0, RECORD_RETRY_MS);
+    }
 }
 
 static void start_record(struct run_attempt *attempt, uint64_t token, uint32_t number)
@@ -147,7 +162,7 @@ enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[
     attempt->began = clock_mono(&clock_system);
     start_record(attempt, token, attempt->decision.attempts + 1);
     attempt->begun = attempt->record.attempt;
-    return write_record(attempt, reason);
+    return write_record(attempt, 0, reason);
 }
 
 enum err attempt_record_spawn_error(struct run_attempt *attempt, uint64_t token,
@@ -158,23 +173,17 @@ enum err attempt_record_spawn_error(struct run_attempt *attempt, uint64_t token,
     attempt->record.attempt.result = JOB_RESULT_FAILED;
     attempt->record.attempt.status = run->spawn_error;
     plan_finish(&run->plan, &attempt->record, run->candidate, clock_wall(&clock_system));
-    return write_record(attempt, reason);
+    return write_record(attempt, 0, reason);
 }
 
 static void record_success(const struct run_attempt *attempt)
 {
     const struct run_state *run = attempt->leadership->run;
     char reason[ELECTION_TEXT_BYTES];
-    struct mono deadline = mono_add_ms(clock_mono(&clock_system), run->deadlines.term_ms);
-    enum err err;
-    while ((err = write_record(attempt, reason)) != EA_OK) {
-        bool lost = err == EA_HELD || err == EA_NOT_FOUND;
-        if (lost || !mono_before(clock_mono(&clock_system), deadline)) {
-            run_log(run, RUN_ALWAYS, "cannot record the success: %s; the job may run again in this period",
-                    lost ? "lease lost" : reason);
-            break;
-        }
-        (void)poll(NULL, 0, RECORD_RETRY_MS);
+    enum err err = write_record(attempt, run->deadlines.term_ms, reason);
+    if (err != EA_OK) {
+        run_log(run, RUN_ALWAYS, "cannot record the success: %s; the job may run again in this period",
+                is_lease_lost(err) ? "lease lost" : reason);
     }
 }
 
@@ -204,7 +213,7 @@ void attempt_end(struct run_attempt *attempt, enum job_result result, int status
      * Record the failure. An error here is harmless: an attempt without a recorded end is shown as "lost",
      * which also counts as a failure.
      */
-    if (result != JOB_RESULT_LOST && write_record(attempt, reason) != EA_OK) {
+    if (result != JOB_RESULT_LOST && write_record(attempt, 0, reason) != EA_OK) {
         run_log(run, RUN_VERBOSE, "cannot record the failure: %s", reason);
     }
 }

@@ -107,26 +107,30 @@ static void expect_mail(const char *text)
     fixture.mailed[0] = '\0';
 }
 
-static void only_a_success_is_written_again_and_only_for_one_term(void **state)
+static void a_result_is_written_again_once_and_a_success_for_one_term(void **state)
 {
     static const struct {
         enum job_result result;
-        enum err errors[2];
+        int term_s;
+        enum err errors[3];
         enum job_result stored;
         size_t writes;
         const char *mail;
     } rows[] = {
-        {JOB_RESULT_SUCCEEDED, {EA_OK}, JOB_RESULT_SUCCEEDED, 1, ""},
-        {JOB_RESULT_SUCCEEDED, {EA_TIMEOUT}, JOB_RESULT_SUCCEEDED, 2, ""},
-        {JOB_RESULT_SUCCEEDED, {EA_TIMEOUT, EA_TIMEOUT}, JOB_RESULT_RUNNING, 2, "success: no quorum"},
-        {JOB_RESULT_SUCCEEDED, {EA_HELD}, JOB_RESULT_RUNNING, 1, "success: lease lost"},
-        {JOB_RESULT_SUCCEEDED, {EA_NOT_FOUND}, JOB_RESULT_RUNNING, 1, "success: lease lost"},
-        {JOB_RESULT_FAILED, {EA_OK}, JOB_RESULT_FAILED, 1, "failed with status 1"},
-        {JOB_RESULT_FAILED, {EA_TIMEOUT}, JOB_RESULT_RUNNING, 1, "failed with status 1"},
-        {JOB_RESULT_LOST, {EA_OK}, JOB_RESULT_RUNNING, 0, "failed with status 1"},
+        {JOB_RESULT_SUCCEEDED, 2, {EA_OK}, JOB_RESULT_SUCCEEDED, 1, ""},
+        {JOB_RESULT_SUCCEEDED, 1, {EA_TIMEOUT}, JOB_RESULT_SUCCEEDED, 2, ""},
+        {JOB_RESULT_SUCCEEDED, 3, {EA_TIMEOUT, EA_TIMEOUT}, JOB_RESULT_SUCCEEDED, 3, ""},
+        {JOB_RESULT_SUCCEEDED, 2, {EA_TIMEOUT, EA_TIMEOUT}, JOB_RESULT_RUNNING, 2, "success: no quorum"},
+        {JOB_RESULT_SUCCEEDED, 2, {EA_HELD}, JOB_RESULT_RUNNING, 1, "success: lease lost"},
+        {JOB_RESULT_SUCCEEDED, 2, {EA_NOT_FOUND}, JOB_RESULT_RUNNING, 1, "success: lease lost"},
+        {JOB_RESULT_FAILED, 2, {EA_OK}, JOB_RESULT_FAILED, 1, "failed with status 1"},
+        {JOB_RESULT_FAILED, 1, {EA_TIMEOUT}, JOB_RESULT_FAILED, 2, "failed with status 1"},
+        {JOB_RESULT_FAILED, 3, {EA_TIMEOUT, EA_TIMEOUT}, JOB_RESULT_RUNNING, 2, "failed with status 1"},
+        {JOB_RESULT_LOST, 2, {EA_OK}, JOB_RESULT_RUNNING, 0, "failed with status 1"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         begin_first_attempt(0);
+        fixture.run.deadlines.term_ms = rows[i].term_s * INT64_C(1000);
         memcpy(fixture.errors, rows[i].errors, sizeof rows[i].errors);
         attempt_end(&fixture.attempt, rows[i].result, rows[i].result != JOB_RESULT_SUCCEEDED);
         read_record();
@@ -201,7 +205,7 @@ static void a_late_start_is_reported_for_the_first_attempt(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(only_a_success_is_written_again_and_only_for_one_term),
+        cmocka_unit_test(a_result_is_written_again_once_and_a_success_for_one_term),
         cmocka_unit_test(an_own_attempt_that_never_ran_is_not_counted),
         cmocka_unit_test(a_warning_is_printed_once),
         cmocka_unit_test(a_late_start_is_reported_for_the_first_attempt),
