@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import itertools
+import socket
 import threading
 
 from harness.ports import free_port
@@ -16,6 +17,7 @@ class Relay:
         self.choices = itertools.cycle(range(len(ports)))
         self.silent = set()
         self.accepted = self.open = 0
+        self.sockets = contextlib.ExitStack()
         self.loop = asyncio.new_event_loop()
         self.server = self.loop.run_until_complete(asyncio.start_server(self.serve, host, self.port, backlog=4096))
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
@@ -36,6 +38,19 @@ class Relay:
                 if backend not in self.silent:
                     writer.write(data)
 
+    def go_down(self) -> None:
+        """Acts like a host that is down: connections are silent, and attempts to connect get no response."""
+        async def fill_backlog() -> None:
+            address = self.server.sockets[0].getsockname()
+            self.server.close()
+            self.sockets.enter_context(socket.create_server(address, backlog=0))
+            filler = self.sockets.enter_context(socket.socket())
+            filler.setblocking(False)
+            filler.connect_ex(address)
+
+        self.silent.update(range(len(self.ports)))
+        asyncio.run_coroutine_threadsafe(fill_backlog(), self.loop).result(30)
+
     def close(self):
         async def shut_down():
             self.server.close()
@@ -49,3 +64,4 @@ class Relay:
             self.loop.call_soon_threadsafe(self.loop.stop)
             self.thread.join()
             self.loop.close()
+            self.sockets.close()

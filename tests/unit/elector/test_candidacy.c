@@ -535,10 +535,13 @@ static void timeouts_follow_the_term_and_the_remaining_lease(void **state)
         c = (struct candidacy){.pending = rows[i].action,
                                .term_us = rows[i].term_ms * MS,
                                .valid_until = {rows[i].left_ms * MS},
+                               .known = true,
                                .stopped = rows[i].stopped,
                                .failures = rows[i].failures};
         assert_int_equal(candidacy_timeout_us(&c), rows[i].timeout_ms * MS);
     }
+    c = (struct candidacy){.pending = CANDIDACY_CAMPAIGN, .term_us = 15000 * MS, .known = false};
+    assert_int_equal(candidacy_timeout_us(&c), 8500 * MS);
 }
 
 int main(int argc, char **argv)
