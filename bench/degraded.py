@@ -1,20 +1,27 @@
 #!/usr/bin/python3
-"""Slows down a store, or saturates an agent, and counts the leases, calls and job runs that this costs.
+"""Slows down a store, saturates an agent or takes a server down, and measures what this costs leaders and jobs.
 
-Terms are 15 s. The agent comes from --build and the libraries from its checkout, so any release can be the control. Rows that are
-nearly idle run side by side. A run takes about 5 minutes.
+Terms are 15 s, except in the rows down-FAULT-TERM. The programs come from --build and the libraries from its checkout, so any release can
+be the control. Rows that are nearly idle run side by side. A run takes about 6 minutes.
 """
 import argparse
 import concurrent.futures
 import contextlib
 import dataclasses
+import fnmatch
+import itertools
 import math
+import os
 import pathlib
+import signal
+import subprocess
 import sys
 import tempfile
 import threading
 import time
 from collections.abc import Callable, Sequence
+
+import pytest
 
 import pollers
 from common import BUILD, ROOT, Agent, print_table, wait_for
@@ -23,17 +30,23 @@ from harness.postgres import PgBouncer, Postgres
 from harness.program import Program
 from harness.redis import Server
 from harness.replicas import LEASES, SOURCES, Replicas
+from harness.run import keeper_of
 from harness.slow_link import SlowLink
 
-sys.path.insert(0, str(ROOT / "tests" / "kube"))
+sys.path[:0] = [str(ROOT / "tests/kube"), str(ROOT / "tests/clients")]
 from cluster import ADMIN, Cluster  # noqa: E402
+from relay import Relay  # noqa: E402
 
 TERM_S = 15
+CRON_TERM_S = 120  # the default with --schedule
 JOB_PERIOD_S = 20
 DEAD_LEADERS = 20
 START_INTERVAL_S = 3  # between rows, whose setup needs CPU time
 FAILED = "request to agent failed"
 COLUMNS = ["Leases lost", "Calls failed", "Runs completed", "Runs repeated", "Dead leaders replaced", "Writes per renewal"]
+DOWN_COLUMNS = ["Leader starts (s)", "Cron job starts (s)", "Checkpoint written (s)", "Job's result stored (s)", "Leases lost", "Lines of cron mail"]
+DOWN_LIMIT_S = 90  # for each delay
+FAULTS = {"dead": "First of two agents dead", "frozen": "First of two agents frozen", "silent": "Silent connections", "dns": "DNS outage"}
 
 Result = dict[str, object]
 
@@ -48,6 +61,8 @@ class Row:
     agents: int = 1
     language: str = "go"
     runs_alone: bool = False
+    fault: str = ""  # a key of FAULTS
+    term_s: int = TERM_S
 
 
 class Trial(contextlib.ExitStack):
@@ -110,7 +125,61 @@ class Trial(contextlib.ExitStack):
         self.link.round_trip_s = self.row.response_s
 
 
+class Outage:
+    """The path from a row's clients to its agents. Only the first address fails."""
+
+    def __init__(self, trial: Trial) -> None:
+        self.trial, self.fault, self.agents = trial, trial.row.fault, trial.start_agents()
+        port = self.agents[0].http_port
+        self.relay = Relay(port, port)
+        self.relay.choices = itertools.repeat(0)
+        trial.callback(lambda: self.relay.close())
+        endpoints, variables = ",".join([self.relay.url, *(agent.url for agent in self.agents[1:])]), {}
+        if self.fault == "dns":
+            variables["LD_PRELOAD"] = resolver = trial.directory / "faulty_host.so"
+            subprocess.run(["cc", "-shared", "-fPIC", "-D_GNU_SOURCE", "-o", resolver, ROOT / "tests/clients/faulty_host.c"], check=True)
+            (trial.directory / "agent.test").write_text("0 127.0.0.1")
+            endpoints = endpoints.replace("127.0.0.1", "agent.test")
+        self.environment = sdk.environment(ELECTION_ENDPOINTS=endpoints, ELECTCTL_HOST=endpoints, **variables)
+
+    def run(self, *command: object) -> Program:
+        program = Program().run(*command, stdin=subprocess.PIPE, cwd=self.trial.directory, env=self.environment)
+        self.trial.callback(self.kill, program)
+        return program
+
+    @staticmethod
+    def kill(program: Program) -> None:
+        if program.running() and (keeper := keeper_of(program.pid)):  # it would outlive electctl to resign
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(keeper, signal.SIGKILL)
+        program.kill()
+
+    def leader(self, name: str) -> Program:
+        program = self.run(*worker(self.trial.row, self.trial.build), name, self.trial.row.term_s)
+        program.wait_for(lambda: "ready" in program.log, "the leader's process")
+        return program
+
+    def cron_job(self, name: str, script: str) -> Program:
+        return self.run(self.trial.build / "electctl", "run", "--once-per=1d", f"--term={self.trial.row.term_s}s", name, "--", "sh", "-c",
+                        f"echo started; {script}")
+
+    def begin(self) -> None:
+        if self.fault == "dead":
+            self.relay.go_down()
+        elif self.fault == "frozen":
+            self.agents[0].signal(signal.SIGSTOP)
+        elif self.fault == "silent":  # new connections work
+            self.relay.choices = itertools.repeat(1)
+            self.relay.silent.add(0)
+        else:  # lookups report "no such name", and the clients must reconnect
+            (self.trial.directory / "agent.test").write_text("0?")
+            self.relay.close()
+            self.relay = Relay(*self.relay.ports, port=self.relay.port)
+
+
 def worker(row: Row, build: pathlib.Path) -> Sequence[object]:
+    if row.fault:
+        return sdk.program("python", ROOT / "bench/outage_leader.py", checkout=build.parent)
     source = f"services/{SOURCES[row.language]}" if row.run is private_leaders else "fleet/fleet.go"
     return sdk.program(row.language, ROOT / "tests/clients" / source, checkout=build.parent)
 
@@ -213,6 +282,41 @@ def saturation(trial: Trial) -> Result:
     return {**failed_share(responses), "Dead leaders replaced": f"{len(replaced)} of {DEAD_LEADERS}"}
 
 
+def server_down(trial: Trial) -> Result:
+    """As the fault begins, a leader writes a checkpoint, a running cron job fails, and another leader and cron job start."""
+    outage = Outage(trial)
+    agent = outage.agents[-1]
+    elect(agent, "probe", 1, 1)
+    leader, new_leader, job = outage.leader("running"), outage.leader("new"), outage.cron_job("running-job", "read line; exit 3")
+    leader.write_line("campaign")
+    for program in leader, job:
+        program.wait_for(lambda: "started" in program.log, f"the work to start ({trial.row.title})", CRON_TERM_S)
+    leader.write_line("first")
+    leader.wait_for(lambda: "written first" in leader.log, "the first checkpoint")
+    time.sleep(1.5)
+
+    outage.begin()
+    began = time.monotonic()
+    leader.write_line("second")
+    job.write_line("")
+    pending: dict[str, Callable[[], bool]] = {
+        "Checkpoint written (s)": lambda: "written second" in leader.log,
+        "Job's result stored (s)": lambda: "failed" in agent.json("GET", "/elections/default/running-job/checkpoint")[1]["value"]}
+    new_jobs = []
+    if trial.row.fault != "dns":  # a new process knows no address
+        new_leader.write_line("campaign")
+        new_jobs.append(outage.cron_job("new-job", "true"))
+        pending.update({"Leader starts (s)": lambda: "started" in new_leader.log, "Cron job starts (s)": lambda: "started" in new_jobs[0].log})
+    result: Result = dict.fromkeys(pending, "failed")
+    while (elapsed := time.monotonic() - began) < (DOWN_LIMIT_S if pending else min(2 * trial.row.term_s, trial.seconds)):
+        for column in [column for column, is_done in pending.items() if is_done()]:
+            result[column] = f"{elapsed:.1f}"
+            del pending[column]
+        time.sleep(0.05)
+    mail = [line for program in new_jobs for line in program.log if line != "started"]
+    return {**result, "Leases lost": leader.log.count("stopped"), "Lines of cron mail": len(mail) if new_jobs else ""}
+
+
 ROWS = {
     "kubernetes": Row("50 elections on Kubernetes, 1 s", shared_leaders, 1, "kubernetes"),
     **{f"exec-{name.lower()}": Row(f"`exec`, {name}, 1.4 s", private_leaders, 1.4, language=name.lower())
@@ -226,39 +330,59 @@ ROWS = {
     "redis": Row("50 elections on Redis, 1 s", shared_leaders, 1, "redis"),
     "polls": Row("200 polls/s and a list, 0.2 s", polls, 0.2, count=200),
     "stall": Row("200 polls/s on Redis, stalls of 2 s", polls, store="redis", count=200),
+    **{f"down-{fault}-{name}": Row(f"{title}, term {term_s} s", server_down, store="redis", agents=2 if fault in ("dead", "frozen") else 1,
+                                   fault=fault, term_s=term_s)
+       for fault, title in FAULTS.items() for name, term_s in (("3", 3), ("15", 15), ("cron", CRON_TERM_S))},
     "start": Row("3,000 new elections at once on Redis", fleet_start, store="redis", count=3000, runs_alone=True),
     "saturated": Row("2,000 pollers at twice the agent's capacity", saturation, store="redis", count=2000, runs_alone=True),
     "jobs": Row("`exec`, 1,000 jobs due together", jobs, count=1000, runs_alone=True),
 }
 
 
-def measure(row: Row, build: pathlib.Path, seconds: int, delay_s: float = 0) -> list[str]:
+def measure(row: Row, build: pathlib.Path, seconds: int, delay_s: float = 0) -> Result:
+    """Returns an empty result if a program is not installed."""
     time.sleep(delay_s)
-    with Trial(row, build, seconds) as trial:
-        result = row.run(trial)
-    return [row.title, *(str(result.get(column, "")) for column in COLUMNS)]
+    try:
+        with Trial(row, build, seconds) as trial:
+            return row.run(trial)
+    except pytest.skip.Exception as reason:
+        print(f'Skipped "{row.title}": {reason}', file=sys.stderr)
+        return {}
+
+
+def select_rows(pattern: str) -> list[str]:
+    if names := fnmatch.filter(ROWS, pattern):
+        return names
+    raise argparse.ArgumentTypeError(f"no row matches {pattern!r}")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", nargs="+", choices=ROWS, default=list(ROWS), help="measure only these rows")
+    parser.add_argument("--only", nargs="+", type=select_rows, default=[list(ROWS)], metavar="ROW",
+                        help=f"measure only these rows, or those that match a pattern such as 'down-*': {', '.join(ROWS)}")
     parser.add_argument("--build", type=pathlib.Path, default=BUILD, help="a build directory inside a checkout")
-    parser.add_argument("--seconds", type=int, default=60, help="how long the store is slow")
+    parser.add_argument("--seconds", type=int, default=60, help="how long the store is slow, or at most how long leases are watched with a server down")
     parser.add_argument("--response", type=float, nargs="+", help="run each row with these response times, in seconds")
     parser.add_argument("--count", type=int, help="the number of elections, jobs or polling clients")
     options = parser.parse_args()
-    build, rows = options.build.resolve(), [ROWS[name] for name in options.only]
+    names = list(itertools.chain(*options.only))
+    build, rows = options.build.resolve(), [ROWS[name] for name in names]
     if not (build / "election-agent").exists():
         parser.error(f"{build} has no election-agent; run `make build` in its checkout")
     if options.response or options.count:
         rows = [dataclasses.replace(row, title=f"{name}: {count} at {seconds} s", response_s=seconds, count=count)
-                for name, row in zip(options.only, rows) for seconds in options.response or [row.response_s] for count in [options.count or row.count]]
+                for name, row in zip(names, rows) for seconds in options.response or [row.response_s] for count in [options.count or row.count]]
     for row in rows:
-        worker(row, build)  # compiles it
+        with contextlib.suppress(pytest.skip.Exception):  # measure() reports it
+            worker(row, build)  # compiles it
+    rows.sort(key=lambda row: row.runs_alone)
     with concurrent.futures.ProcessPoolExecutor(len(rows)) as pool:
         trials = [pool.submit(measure, row, build, options.seconds, i * START_INTERVAL_S) for i, row in enumerate(rows) if not row.runs_alone]
     results = [trial.result() for trial in trials] + [measure(row, build, options.seconds) for row in rows if row.runs_alone]
-    print_table(["Situation", *COLUMNS], results)
+    for columns, is_down in (COLUMNS, False), (DOWN_COLUMNS, True):
+        if table := [[row.title, *(str(result.get(column, "")) for column in columns)]
+                     for row, result in zip(rows, results) if result and bool(row.fault) == is_down]:
+            print_table(["Situation", *columns], table)
 
 
 if __name__ == "__main__":
