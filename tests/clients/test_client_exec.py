@@ -154,6 +154,7 @@ def test_starting_on_healthy_redis_servers_reports_no_outage(tmp_path):
 
 @pytest.mark.parametrize("language, server", [("python", "postgresql"), ("go", "redis"), ("typescript", "redis"), ("java", "redis")])
 def test_the_first_error_names_a_rejected_password(tmp_path, language, server):
+    """With a term of 9 s, a campaign times out after 8 s, which is less than the agent waits for a store that is down."""
     with contextlib.ExitStack() as stack:
         if server == "postgresql":
             url, cause = stack.enter_context(Postgres()).start().url(password="wrong"), "authentication failed"
@@ -161,6 +162,6 @@ def test_the_first_error_names_a_rejected_password(tmp_path, language, server):
             redis = Server(tmp_path / "redis", "--requirepass", "secret")
             stack.callback(redis.stop)
             url, cause = redis.start().url.replace("//", "//:wrong@"), "WRONGPASS"
-        replica = stack.enter_context(Replicas(tmp_path, service(language), url)).add(LONG_TERM_S)
+        replica = stack.enter_context(Replicas(tmp_path, service(language), url)).add(9)
         errors = replica.wait_for(lambda: re.findall("request to agent failed.*", replica.output), "the first error", STARTUP_S)
         assert cause in errors[0]
