@@ -335,8 +335,12 @@ int64_t candidacy_timeout_us(const struct candidacy *c)
         (renews && mono_before(c->sent, c->valid_until) ? mono_sub(c->valid_until, c->sent) : c->term_us) / 2;
     int64_t min_us =
         c->pending != CANDIDACY_CAMPAIGN && c->term_us / 3 < TIMEOUT_MIN_US ? c->term_us / 3 : TIMEOUT_MIN_US;
-    us = us < min_us ? min_us : us > TIMEOUT_MAX_US ? TIMEOUT_MAX_US : us;
-    return c->pending == CANDIDACY_CAMPAIGN ? us + candidacy_campaign_wait_us(c) : us;
+    us = us < min_us ? min_us : us;
+    /* The limit of a campaign includes the longest wait, so a short wait leaves more time for a slow store. */
+    bool campaigns = c->pending == CANDIDACY_CAMPAIGN;
+    int64_t max_us = TIMEOUT_MAX_US + (campaigns ? CANDIDACY_WAIT_US : 0);
+    us += campaigns ? candidacy_campaign_wait_us(c) : 0;
+    return us < max_us ? us : max_us;
 }
 
 static void schedule_retry(struct candidacy *c, struct mono now)

@@ -542,6 +542,8 @@ static void timeouts_follow_the_term_and_the_remaining_lease(void **state)
     }
     c = (struct candidacy){.pending = CANDIDACY_CAMPAIGN, .term_us = 15000 * MS, .known = false};
     assert_int_equal(candidacy_timeout_us(&c), 8500 * MS);
+    c.term_us = 60000 * MS;
+    assert_int_equal(candidacy_timeout_us(&c), 17500 * MS);
 }
 
 int main(int argc, char **argv)
