@@ -18,7 +18,7 @@
 #define RETRY_FIRST_US INT64_C(100000)
 #define RETRY_MAX_US   INT64_C(2000000)
 
-/* The range of a request's timeout, excluding a campaign's wait. */
+/* The range of a request's timeout. A campaign's wait adds to it. */
 #define TIMEOUT_MIN_US  INT64_C(3000000)
 #define TIMEOUT_MAX_US  INT64_C(7500000)
 #define STOP_TIMEOUT_US INT64_C(1000000)
