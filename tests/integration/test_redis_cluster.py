@@ -221,6 +221,7 @@ def test_nodes_are_told_of_when_they_change_and_not_when_slots_are_used(agents, 
     idle = make_cluster(servers, 3)
     settings = on_clusters([nodes, idle, make_cluster(servers, 1)])
     busy = agents("busy", **settings).start()
+    clock.wait_for(lambda: sum("node is ready" in line for line in list(busy.log)) >= 3, "every node")
     for i in range(40):
         assert campaign(busy, f"e{i}", "x", 2000)[1]["elected"]
     assert len([line for line in busy.log if "node is ready" in line]) == 3

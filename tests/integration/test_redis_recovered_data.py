@@ -3,6 +3,7 @@
 These tests read the node's state from the log, because a request for /metrics makes the agent list and repair checkpoints.
 """
 import pathlib
+import re
 
 import pytest
 from harness.redis_setup import ACL, allow, make_cluster, on, servers  # noqa: F401
@@ -29,7 +30,7 @@ def restart(clock, agent, server, cluster=()):
     """Ignores the log lines of other nodes, because a slower worker thread can still report the recovery of the previous one."""
     def has_rejoined():
         lines = [line for line in list(agent.log)[before:] if "node is " in line and any(f'"node":"127.0.0.1:{one.port}"' in line for one in (server, *cluster))]
-        return any('"state":"recovering"' in line for line in lines) and "node is ready" in lines[-1]
+        return any("excluded" in line for line in lines) and "node is ready" in lines[-1]
 
     before = len(agent.log)
     server.kill()
@@ -129,6 +130,36 @@ def test_a_failed_copy_is_reported_and_keeps_the_node_out_until_it_succeeds(agen
     allow(nodes[1])
     clock.wait_for(lambda: count_ready(agent) > before, "the node")
     assert lasting_keys(nodes[:1]) == lasting_keys(nodes)
+
+
+@pytest.mark.thorough
+def test_a_primary_that_takes_over_lost_slots_gets_their_data(agents, servers, clock):  # noqa: F811
+    nodes = [make_cluster(servers, count) for count in (2, 1, 1)]
+    agent = start(agents, clock, on_clusters(nodes), 3)
+    for election in ELECTIONS:
+        store_data(agent, election)
+    agent.stop()
+    lost, survivor = nodes[0]
+    lost_id = lost.call("CLUSTER", "MYID")
+    lost.kill()
+    survivor.call("CLUSTER", "FORGET", lost_id)
+    survivor.call("CLUSTER", "ADDSLOTS", *range(8192))
+    nodes[0] = [survivor]
+    assert len(lasting_keys(nodes[0])) < 3 * len(ELECTIONS)
+    start(agents, clock, on_clusters(nodes, THREADS=1), 3)
+    assert len(lasting_keys(nodes[0])) == 3 * len(ELECTIONS)
+
+
+def test_a_full_server_that_evicts_keys_rejoins(agents, servers, clock):  # noqa: F811
+    nodes = servers(3, "--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru")
+    agent = start(agents, clock, on(nodes, THREADS=1), 3)
+    for node in nodes:
+        node.call("EVAL", "for i = 1, 2000 do local key = 'ela/meta/default/' .. i redis.call('HSET', key, 'n', 1, 'e0', ARGV[1])"
+                          " redis.call('EXPIRE', key, 86400) end", 0, "x" * 1000)
+    before = count_ready(agent)
+    used = int(re.search(r"used_memory:(\d+)", nodes[0].call("INFO", "memory"))[1])
+    nodes[0].call("CONFIG", "SET", "maxmemory", used - 500000)
+    clock.wait_for(lambda: says(agent, "evicted keys") and count_ready(agent) > before, "the node")
 
 
 @pytest.mark.thorough

@@ -100,6 +100,12 @@ struct quorum_node_report {
     char holder;     /* in a read, a letter that stands for the lease's holder, and otherwise 0 */
 };
 
+struct quorum_copy {
+    uint64_t nonce;   /* changes if the node loses data again */
+    uint32_t sources; /* a bit mask of the nodes to copy from */
+    bool has_evicted; /* the node is full, so copying keys that it can evict would restart its recovery */
+};
+
 struct quorum_hooks {
     void (*send)(void *arg, struct quorum_command *command);
     /*
@@ -130,11 +136,10 @@ struct quorum_hooks {
      */
     void (*failed)(void *arg, struct election_request *request, const struct quorum_node_report *nodes);
     /*
-     * Optional. Copies everything besides leases to a recovering node, from the nodes in the bit mask `sources`.
-     * It is called repeatedly, and the node rejoins once it returns true. A new `nonce` means that the node
-     * has lost data again. The hook must not call back into the quorum.
+     * Optional. Copies everything besides leases to a recovering node. It is called repeatedly, and the node
+     * rejoins once it returns true. The hook must not call back into the quorum.
      */
-    bool (*copy_data)(void *arg, unsigned node, uint64_t nonce, uint32_t sources);
+    bool (*copy_data)(void *arg, unsigned node, const struct quorum_copy *copy);
     void *arg;
 };
 

@@ -172,6 +172,11 @@ size_t redis_key_write_copy_lock(const struct redis_keys *keys, uint32_t tag, ch
     return write_info(keys, STR("copy"), tag, out);
 }
 
+size_t redis_key_write_copy_stamp(const struct redis_keys *keys, uint32_t tag, char *out)
+{
+    return write_info(keys, STR("copied"), tag, out);
+}
+
 /* --- Finding elections by their keys --- */
 
 /* Escapes the glob characters in `s`, so that SCAN MATCH compares it literally. */

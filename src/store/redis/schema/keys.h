@@ -97,6 +97,9 @@ size_t redis_key_write_probe(const struct redis_keys *keys, uint32_t tag, char *
 /* Writes the name of the key that marks a running copy (worker/copy.c). In cluster mode, `tag` selects its slot. */
 size_t redis_key_write_copy_lock(const struct redis_keys *keys, uint32_t tag, char *out);
 
+/* Writes the name of the key that marks a cluster primary as complete (topology/copy_stamp.c). */
+size_t redis_key_write_copy_stamp(const struct redis_keys *keys, uint32_t tag, char *out);
+
 /* Returns true if `key` is that key of some election. `which` must not be REDIS_KEY_LEASE. */
 bool redis_key_is(const struct redis_keys *keys, enum redis_key which, struct str key);
 

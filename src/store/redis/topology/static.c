@@ -61,8 +61,6 @@ static void ignore(struct redis_server *server) {}
 
 static void on_error(struct redis_server *server, const struct redis_error *error) {}
 
-static void on_node_state(struct redis_worker *worker, unsigned node) {}
-
 const struct redis_topology_ops redis_topology_static = {
     .open = open_worker,
     .close = close_worker,
@@ -73,6 +71,5 @@ const struct redis_topology_ops redis_topology_static = {
     .on_up = ignore,
     .on_down = ignore,
     .on_error = on_error,
-    .on_node_state = on_node_state,
     .on_use = ignore,
 };

@@ -2,9 +2,6 @@
  * A copy scans each source server one page at a time. It reads each key of a page with export.lua, and passes
  * the reply to import.lua on the target. The next page is requested only when all of them have replied, which
  * bounds the memory and the delay for renewals on the same connections. After a failure, the copy starts over.
- *
- * In a cluster, slots that are not in use have no group. The group of a primary's last slot therefore copies
- * all slots of that primary (topology/witness.c), and other groups copy nothing.
  */
 #include "store/redis/worker/copy.h"
 
@@ -17,8 +14,9 @@
 #define RETRY_MS  1000
 
 struct redis_copy {
-    struct redis_member *target;
+    struct redis_server *target;
     uint64_t nonce;
+    bool has_evicted;
     uint32_t sources; /* a bit mask of the nodes that remain to be scanned */
     /* The scan in progress. Servers can be freed between two pages, so a slot or shard identifies the source. */
     unsigned node;
@@ -46,7 +44,7 @@ static void scan_next_page(struct redis_copy *copy);
 
 static struct redis_worker *worker_of(const struct redis_copy *copy)
 {
-    return copy->target->group->worker;
+    return copy->target->worker;
 }
 
 static bool is_cluster(const struct redis_copy *copy)
@@ -54,31 +52,38 @@ static bool is_cluster(const struct redis_copy *copy)
     return worker_of(copy)->clusters != NULL;
 }
 
-bool copy_is_running(const struct redis_copy *copy)
+bool copy_is_running(const struct redis_server *target)
 {
-    return copy != NULL && copy->pending > 0;
+    return target->copy != NULL && target->copy->pending > 0;
 }
 
 /* --- Replies --- */
 
 static void fail(struct redis_copy *copy, struct str cause)
 {
-    const struct redis_server *target = copy->target->server;
-    if (!copy->has_warned && target != NULL) {
+    if (!copy->has_warned) {
         char text[REDIS_MESSAGE_BYTES];
         (void)str_escape(cause, text, sizeof text);
-        log_warning("redis", "cannot copy checkpoints and options; the node stays out of the quorum",
-                    LOG_TEXT("node", server_name(target)), LOG_TEXT("error", text));
+        log_warning("redis",
+                    "cannot copy checkpoints and options; the node is not ready until a retry succeeds",
+                    LOG_TEXT("node", server_name(copy->target)), LOG_TEXT("error", text));
         copy->has_warned = true;
     }
     copy->failed = true;
 }
 
+static bool is_error(const struct resp_value *reply, const char *code)
+{
+    return reply->type == RESP_ERROR && str_starts(reply->str, str_of(code));
+}
+
 /* Returns true if the command has succeeded and the copy continues. */
 static bool check_reply(struct redis_copy *copy, const struct resp_value *reply)
 {
-    if (reply == NULL || copy->target->state != QUORUM_NODE_RECOVERING || worker_of(copy)->store->closing) {
-        copy->failed = true; /* a closed connection is logged elsewhere */
+    if (reply == NULL || worker_of(copy)->store->closing || is_error(reply, "NOSCRIPT")) {
+        copy->failed = true; /* a closed connection is logged elsewhere, and scripts are reloaded */
+    } else if (is_error(reply, "MOVED") || is_error(reply, "ASK") || is_error(reply, "TRYAGAIN")) {
+        fail(copy, STR("slot migration in progress; if it was interrupted, run redis-cli --cluster fix"));
     } else if (reply->type == RESP_ERROR) {
         fail(copy, reply->str);
     }
@@ -132,7 +137,7 @@ static enum err on_exported(void *user, const struct resp_value *reply)
 {
     struct key_copy *item = user;
     struct redis_copy *copy = item->copy;
-    struct redis_server *target = copy->target->server;
+    struct redis_server *target = copy->target;
     bool exists = check_reply(copy, reply) && reply->type == RESP_ARRAY && reply->n > 0;
     struct buf *out = exists ? begin_command(copy, target, on_imported, copy) : NULL;
     if (out != NULL) {
@@ -146,29 +151,29 @@ static enum err on_exported(void *user, const struct resp_value *reply)
 }
 
 /* Returns the type that the scripts expect for this key, or an empty string if the key is not copied. */
-static struct str type_of(const struct redis_deployment *deployment, struct str key)
+static struct str type_of(const struct redis_copy *copy, struct str key)
 {
+    const struct redis_deployment *deployment = &worker_of(copy)->store->deployment;
     const struct redis_keys *keys = &deployment->keys;
     char text[REDIS_KEY_BYTES_MAX];
     /* Only the node key of slot 0 has the standby state and the store ID. */
     size_t n = redis_key_write_node(keys, deployment_slot_tag(deployment, 0), text);
     return redis_key_is(keys, REDIS_KEY_CHECKPOINT, key) ? STR("checkpoint")
+           : str_eq(key, str_from(text, n))              ? STR("node")
+           : copy->has_evicted                           ? STR("")
            : redis_key_is(keys, REDIS_KEY_META, key)     ? STR("meta")
            : redis_key_is(keys, REDIS_KEY_FENCE, key)    ? STR("fence")
-           : str_eq(key, str_from(text, n))              ? STR("node")
                                                          : STR("");
 }
 
 static bool target_owns(const struct redis_copy *copy, unsigned slot)
 {
-    const struct redis_member *target = copy->target;
-    return is_cluster(copy) ? worker_server(worker_of(copy), target->node, slot) == target->server
-                            : slot == target->group->index;
+    return worker_server(worker_of(copy), copy->target->node, slot) == copy->target;
 }
 
 static void export_key(struct redis_copy *copy, struct redis_server *source, struct str key)
 {
-    struct str type = type_of(&worker_of(copy)->store->deployment, key);
+    struct str type = type_of(copy, key);
     if (type.n == 0 || key.n > REDIS_KEY_BYTES_MAX ||
         (is_cluster(copy) && !target_owns(copy, redis_slot(key)))) {
         return;
@@ -246,11 +251,12 @@ static void send_lock(struct redis_copy *copy, bool only_if_free, redis_reply_fn
 {
     const struct redis_store *store = worker_of(copy)->store;
     char key[REDIS_KEY_BYTES_MAX];
-    size_t n = redis_key_write_copy_lock(&store->deployment.keys, copy->target->wire.tag, key);
+    uint32_t tag = deployment_slot_tag(&store->deployment, copy->target->last_slot);
+    size_t n = redis_key_write_copy_lock(&store->deployment.keys, tag, key);
     struct resp_argv argv = RESP_ARGV(STR("SET"), str_from(key, n), STR("1"), STR("PX"),
                                       RESP_I64(store->redis.operation_timeout_ms), STR("NX"));
     argv.n -= only_if_free ? 0 : 1;
-    struct buf *out = begin_command(copy, copy->target->server, callback, copy);
+    struct buf *out = begin_command(copy, copy->target, callback, copy);
     if (out != NULL) {
         resp_command(out, argv);
     }
@@ -286,30 +292,26 @@ static enum err on_locked(void *user, const struct resp_value *reply)
     return end_command(copy);
 }
 
-bool copy_advance(struct redis_member *member, uint64_t nonce, uint32_t sources)
+bool copy_advance(struct redis_server *target, const struct quorum_copy *request)
 {
-    const struct redis_worker *worker = member->group->worker;
-    if (member->server == NULL) {
-        return false;
+    if (target->copy == NULL) {
+        target->copy = mem_zalloc(sizeof *target->copy);
     }
-    if (worker->clusters != NULL && member->server->last_slot != member->group->index) {
-        return true;
-    }
-    if (member->copy == NULL) {
-        member->copy = mem_zalloc(sizeof *member->copy);
-    }
-    struct redis_copy *copy = member->copy;
-    bool is_same = copy->nonce == nonce;
-    if (copy_is_running(copy)) {
+    struct redis_copy *copy = target->copy;
+    bool is_same = copy->nonce == request->nonce;
+    if (copy_is_running(target)) {
         copy->failed = copy->failed || !is_same;
         return false;
     }
-    if (is_same && (copy->is_complete || mono_before(loop_now(worker->loop), copy->retry_at))) {
+    if (is_same && (copy->is_complete || mono_before(loop_now(target->worker->loop), copy->retry_at))) {
         return copy->is_complete;
     }
     bool has_warned = is_same && copy->has_warned;
-    *copy =
-        (struct redis_copy){.target = member, .nonce = nonce, .sources = sources, .has_warned = has_warned};
+    *copy = (struct redis_copy){.target = target,
+                                .nonce = request->nonce,
+                                .has_evicted = request->has_evicted,
+                                .sources = request->sources,
+                                .has_warned = has_warned};
     send_lock(copy, true, on_locked);
     return false;
 }

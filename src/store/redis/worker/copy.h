@@ -1,13 +1,13 @@
 /*
- * Copies everything besides leases to a recovering server: checkpoints, options, history, leader metadata, the
- * standby state and the store ID. A member owns its copy. Use it only on the thread of the member's worker.
+ * Copies everything besides leases to a server that may have lost data: checkpoints, options, history, leader
+ * metadata, the standby state and the store ID. The server owns its copy. Use it only on the server's thread.
  */
 #pragma once
 
-#include "store/redis/worker/group.h"
+#include "store/redis/worker/server.h"
 
-/* Implements quorum_hooks.copy_data. */
-bool copy_advance(struct redis_member *member, uint64_t nonce, uint32_t sources);
+/* Starts or continues the copy to `target`, and returns true once it is complete. Call it repeatedly. */
+bool copy_advance(struct redis_server *target, const struct quorum_copy *request);
 
-/* Returns true while the copy waits for replies. It must not be freed until then. `copy` may be NULL. */
-bool copy_is_running(const struct redis_copy *copy);
+/* Returns true while the copy waits for replies. The server must not be freed until then. */
+bool copy_is_running(const struct redis_server *target);

@@ -64,14 +64,13 @@ static void node(void *arg, unsigned index, enum quorum_node_state state, const 
     struct redis_group *group = arg;
     group->members[index].state = state;
     group->members[index].wire.is_checked = state == QUORUM_NODE_READY || state == QUORUM_NODE_RECOVERING;
-    group->worker->store->topology->on_node_state(group->worker, index);
     health_report_member(group, index, state, reason);
 }
 
-static bool copy_data(void *arg, unsigned index, uint64_t nonce, uint32_t sources)
+static bool copy_data(void *arg, unsigned index, const struct quorum_copy *copy)
 {
-    struct redis_group *group = arg;
-    return copy_advance(&group->members[index], nonce, sources);
+    const struct redis_group *group = arg;
+    return copy_advance(group->members[index].server, copy);
 }
 
 static void holdoff(void *arg, int64_t start_ms, int64_t wait_ms, const char *reason)
@@ -202,7 +201,7 @@ static bool is_idle(const struct redis_group *group)
     for (size_t i = 0; i < group->worker->store->deployment.n_nodes; i++) {
         const struct redis_member *member = &group->members[i];
         bool joining = member->state == QUORUM_NODE_CHECKING || member->state == QUORUM_NODE_RECOVERING;
-        if (joining || member->moving || member->redirected.head != NULL || copy_is_running(member->copy)) {
+        if (joining || member->moving || member->redirected.head != NULL) {
             return false;
         }
     }
@@ -458,7 +457,7 @@ struct redis_group *group_new(struct redis_worker *worker, unsigned index)
                   .holdoff = holdoff,
                   .explain = explain,
                   .failed = failure_report,
-                  .copy_data = copy_data,
+                  .copy_data = is_cluster ? NULL : copy_data, /* see topology/copy_stamp.c */
                   .arg = group},
     };
     group->quorum = quorum_new(&options, redis_now(worker));
@@ -471,7 +470,6 @@ void group_free(struct redis_group *group)
     loop_timer_stop(group->worker->loop, &group->timer);
     for (size_t i = 0; i < group->worker->store->deployment.n_nodes; i++) {
         loop_timer_stop(group->worker->loop, &group->members[i].retry);
-        mem_free(group->members[i].copy);
     }
     publish_counts(group, group->reported_claims_low, 0, 0);
     publish_recovery_wait(group, 0);
@@ -490,12 +488,7 @@ struct redis_group *group_of(struct redis_worker *worker, struct str kind, struc
                          ? 0
                          : redis_shard_of(&store->deployment.keys, kind, election, store->deployment.shards)];
     }
-    return group_of_slot(worker, redis_slot_of(&store->deployment.keys, kind, election));
-}
-
-struct redis_group *group_of_slot(struct redis_worker *worker, unsigned slot)
-{
-    const struct redis_store *store = worker->store;
+    unsigned slot = redis_slot_of(&store->deployment.keys, kind, election);
     if (worker->groups[slot] == NULL) {
         struct redis_group *group = group_new(worker, slot);
         worker->groups[slot] = group;

@@ -19,8 +19,7 @@ struct redis_member {
     enum quorum_node_state state;
     struct redis_member *next; /* the next member that uses the same server */
     struct wire_node wire;
-    bool up;                 /* true if the node has been reported to the quorum as connected */
-    struct redis_copy *copy; /* NULL until data is first copied to the server */
+    bool up; /* true if the node has been reported to the quorum as connected */
 
     /* The remaining fields are used only in cluster mode. */
     bool moving;                   /* true if `server` has changed and the quorum has not been notified yet */
@@ -80,9 +79,6 @@ bool group_is_new(const struct redis_group *group);
  * freed about a minute after its last lease has expired. Do not keep the pointer for longer than one request.
  */
 struct redis_group *group_of(struct redis_worker *worker, struct str kind, struct str election);
-
-/* Like group_of(), for a cluster slot. */
-struct redis_group *group_of_slot(struct redis_worker *worker, unsigned slot);
 
 /* Updates the group's timer and status at the end of the loop iteration. Call it after every call into the quorum. */
 void group_schedule_update(struct redis_group *group);

@@ -44,12 +44,13 @@ static void report_state(struct redis_store *store, struct redis_health *health,
         reason = unfit.text;
     }
     uv_mutex_lock(&store->lock);
-    if (state == QUORUM_NODE_READY && health->is_incomplete) {
-        uv_mutex_unlock(&store->lock);
-        return;
+    health->is_ready_withheld = state == QUORUM_NODE_READY && health->is_incomplete;
+    if (health->is_ready_withheld) {
+        state = health->state == QUORUM_NODE_RECOVERING ? QUORUM_NODE_RECOVERING : QUORUM_NODE_CHECKING;
+        reason = "a primary may lack checkpoints and options until they are copied from the other clusters";
     }
     enum quorum_node_state before = health->state;
-    bool changed = set_state(health, state, reason);
+    bool changed = set_state(health, state, reason) && !health->is_ready_withheld;
     /*
      * A server is unfit if it is a replica, or if its eviction policy can evict any key. The eviction policy
      * is a permanent failure. Being a replica is not, because a replica can be promoted.
@@ -100,10 +101,10 @@ void health_set_incomplete(struct redis_server *server, bool is_incomplete)
     struct redis_store *store = server->worker->store;
     struct redis_health *health = health_of(store, server->node, 0);
     uv_mutex_lock(&store->lock);
-    bool has_completed = health->is_incomplete && !is_incomplete;
+    bool is_ready = health->state == QUORUM_NODE_READY || health->is_ready_withheld;
     health->is_incomplete = is_incomplete;
     uv_mutex_unlock(&store->lock);
-    if (has_completed) {
+    if (is_ready) {
         health_report_server(server, QUORUM_NODE_READY, "ready");
     }
 }

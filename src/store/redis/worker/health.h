@@ -19,7 +19,7 @@ void health_report_server(struct redis_server *server, enum quorum_node_state st
 void health_report_member(struct redis_group *group, unsigned node, enum quorum_node_state state,
                           const char *reason);
 
-/* Keeps the cluster of `server` from being reported as ready, or ends that and reports it as ready. */
+/* While `is_incomplete` is set, the cluster of `server` is not reported as ready. */
 void health_set_incomplete(struct redis_server *server, bool is_incomplete);
 
 /* Logs a hold-off on a node that is ready. Groups that report the same `start_ms` share one message. */

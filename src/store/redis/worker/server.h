@@ -53,6 +53,13 @@ struct redis_primary_record {
     unsigned requested_slot;   /* the slot of the latest read that was sent */
 };
 
+/* The last known state of a cluster primary's stamp (topology/copy_stamp.c). */
+struct redis_copy_stamp {
+    bool is_stored;
+    uint64_t nonce;      /* identifies the pending stamp that was last read */
+    struct mono copy_at; /* the earliest start of the copy for that stamp */
+};
+
 struct redis_server {
     struct redis_worker *worker;
     unsigned node;     /* the index of the server's URL in redis.urls */
@@ -79,6 +86,7 @@ struct redis_server {
 
     struct mono scanned;     /* when the last complete SCAN for elections began on this server, or 0 */
     struct redis_feed *feed; /* NULL until elections are first listed */
+    struct redis_copy *copy; /* NULL until data is first copied to the server */
 
     /* The remaining fields are used only in cluster mode. */
     struct redis_server *next; /* the next server of the same cluster */
@@ -89,6 +97,7 @@ struct redis_server {
     bool owns_slots;
     unsigned last_slot; /* valid if `owns_slots` is set */
     struct redis_primary_record record;
+    struct redis_copy_stamp stamp;
     struct mono named_at; /* when the server last appeared in a slot map or a redirect */
 };
 

@@ -50,8 +50,6 @@ struct redis_topology_ops {
     /* Called when a connection has closed or a connection attempt has failed. */
     void (*on_down)(struct redis_server *server);
     void (*on_error)(struct redis_server *server, const struct redis_error *error);
-    /* Called when `node` has changed its state in one of the worker's groups, before that is reported. */
-    void (*on_node_state)(struct redis_worker *worker, unsigned node);
     /*
      * Called before every write to the server that includes a NODE_READ of a group that has never had a quorum.
      * Once per group is not enough, because the server can lose data while the group's reads are failing.
@@ -145,7 +143,8 @@ struct redis_health {
     char rejection[sizeof((struct error *)0)->text]; /* the message and advice for `failure` */
     bool rejects_writes;                             /* true if the server failed its latest write test */
     bool permanent;                                  /* true if retrying cannot make the server usable */
-    bool is_incomplete;       /* true while a primary of the cluster may lack data (topology/witness.c) */
+    bool is_incomplete;       /* true while a primary of the cluster may lack data (topology/copy_stamp.c) */
+    bool is_ready_withheld;   /* true if only is_incomplete keeps the state from being ready */
     int64_t holdoff_start_ms; /* identifies the last hold-off that health_report_holdoff() logged */
     struct redis_lineage lineage;
 };
