@@ -56,8 +56,12 @@ struct peer_message {
     struct str candidate; /* Empty for PEER_LEADER_PRIORITY. */
     int32_t priority;     /* For PEER_STREAM_MOVED, this carries the stream's number instead of a priority. */
     bool by_handover;     /* The candidate is the target of a handover, so priorities do not apply. */
-    int32_t waited_ms;    /* For PEER_STEP_DOWN, how long the candidate has been waiting. */
-    int32_t drain_ms;     /* For PEER_STEP_DOWN, how long the leader may take to stop. */
+    /*
+     * For PEER_STEP_DOWN, how long the candidate has been waiting. With `by_handover`, it is the handover's
+     * term instead. Earlier releases send 0 or the age of the handover there, and ignore what they receive.
+     */
+    int32_t waited_ms;
+    int32_t drain_ms; /* For PEER_STEP_DOWN, how long the leader may take to stop. */
     /*
      * For PEER_TAKE_OVER and PEER_TRANSFER: the latest version of the lease that the sender knows. The
      * handover must fail if the lease has been renewed since this version. A zeroed version disables the

@@ -59,7 +59,7 @@ static bool is_former_leader(const json_t *info, const json_t *candidate)
     return false;
 }
 
-static bool has_active_match(const json_t *info, const char *name, struct wall now)
+bool candidate_name_is_active(const json_t *info, const char *name, struct wall now)
 {
     size_t i;
     json_t *candidate;
@@ -106,7 +106,7 @@ const char *candidate_name_resolve(const json_t *info, const char *name, struct 
     const char *found = name;
     size_t matches = 0;
     bool exact = false;
-    bool skips_former_leaders = has_active_match(info, name, now);
+    bool skips_former_leaders = candidate_name_is_active(info, name, now);
     size_t i;
     json_t *candidate;
     json_array_foreach(json_object_get(info, "candidates"), i, candidate)

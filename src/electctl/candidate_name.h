@@ -16,6 +16,9 @@ struct str candidate_name_stem(const char *candidate);
 /* Whether `candidate` is `name`, or `name` followed by a period and a random suffix. */
 bool candidate_name_matches(const char *candidate, const char *name);
 
+/* Whether `name` matches the leader in `info`, or a live candidate that is not just a former leader. */
+bool candidate_name_is_active(const json_t *info, const char *name, struct wall now);
+
 /*
  * Resolves `name` against the live candidates in `info`, which is a GetElection response or NULL. If one
  * matches, returns its full name. If several match, prints them and returns NULL. If none matches, returns

@@ -133,6 +133,7 @@ static void publish(struct direct *direct, const struct election_request *handov
                                                .token = token,
                                                .candidate = handover->candidate,
                                                .by_handover = true,
+                                               .waited_ms = type == PEER_STEP_DOWN ? handover->term_ms : 0,
                                                .drain_ms = (int32_t)drain_ms},
                         &text);
     store_publish(direct->store, 0, handover->kind, handover->election, buf_str(&text));
@@ -158,7 +159,8 @@ static void drain(struct direct *direct, const struct election_request *handover
                                               .candidate = handover->candidate,
                                               .term_ms = handover->term_ms,
                                               .priority = PRIORITY_DEFAULT,
-                                              .by_handover = true};
+                                              .by_handover = true,
+                                              .on_behalf = true};
     bool conditional = handover->from.n > 0 || handover->token != 0;
     enum err err = submit(direct, &campaign, OP_INFO);
     if (direct->request.blocked == BLOCK_HOLD_OFF) {
@@ -175,6 +177,12 @@ static void drain(struct direct *direct, const struct election_request *handover
         return;
     }
     uint64_t first = lease->token;
+    if (is_leader(direct, handover->candidate)) { /* This extends a pause. */
+        struct election_request renewal = campaign;
+        renewal.token = first;
+        (void)submit(direct, &renewal, OP_RENEW);
+        return;
+    }
     struct mono deadline =
         mono_add_ms(mono_max(loop_now(direct->loop), lease->expires), drain_ms + DRAIN_SLACK_MS);
     while (!is_leader(direct, handover->candidate)) {

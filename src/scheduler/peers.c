@@ -35,6 +35,9 @@ static struct peer_message announcement_of(const struct waiter *waiter, enum pee
     struct peer_message message = peers_message_of(&waiter->candidacy, type, token);
     int64_t ms = mono_sub(now, waiter->since) / 1000;
     message.waited_ms = ms < 0 ? 0 : ms < INT32_MAX ? (int32_t)ms : INT32_MAX;
+    if (waiter->is_handover) {
+        message.waited_ms = waiter->request->term_ms;
+    }
     message.by_handover = waiter->is_handover;
     message.drain_ms = waiter->drain_ms;
     return message;

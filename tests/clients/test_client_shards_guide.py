@@ -70,7 +70,7 @@ def test_the_commands_change_the_delay_and_pause_a_shard(bare_rig):
     run("elect options")
     assert bare_rig.agent.json("POST", "/election/default/orders.3-of-64", {"candidate": "probe", "term": 1000})[1]["fail_back_delay"] == 2000
     run("elect handover")
-    assert owner() == "parked"
+    assert owner() == "parked" and bare_rig.agent.json("GET", "/election/default/orders.3-of-64")[1]["expires_in"] > 1800000
     run("elect resign")
     wait_for(lambda: owner() not in (None, "parked"), "the shard to resume")
 

@@ -271,6 +271,7 @@ struct failover {
     bool has_abandoned_callback; /* the node closed while a callback was still running */
     bool is_closing;
     char successor[ELECTION_NAME_BYTES];
+    int32_t successor_term_ms; /* the term that an operator's handover has requested, or 0 */
 
     char leader[ELECTION_NAME_BYTES]; /* the last known leader; empty if there is none */
     uint64_t leader_token;
@@ -304,6 +305,8 @@ void failover_on_leader_event(struct failover *f, const char *leader, uint64_t t
 void failover_step_down(struct failover *f, struct mono now);
 /* Like failover_step_down(), but transfers the lease to `successor` instead of resigning. */
 void failover_hand_over(struct failover *f, const char *successor, struct mono now);
+/* The term with which this node hands over its lease: the operator's, and at least its own. */
+int32_t failover_handover_term_ms(const struct failover *f);
 /* Applies a handover or preemption message from another process that uses the same store. */
 void failover_on_message(struct failover *f, const struct peer_message *message, struct mono now);
 void failover_close(struct failover *f, struct mono now);

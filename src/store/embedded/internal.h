@@ -23,6 +23,7 @@
 #include "net/loop.h"
 #include "store/driver.h"
 #include "store/embedded/embedded.h"
+#include "store/embedded/handed_terms.h"
 #include "store/embedded/kind_counts.h"
 #include "store/embedded/options.h"
 #include "store/embedded/startup.h"
@@ -71,6 +72,8 @@ struct embedded_worker {
     struct lease_table *table;
     struct mono now; /* the latest time passed to the lease table, whose time must never go backward */
     uint64_t last_token;
+    struct handed_terms handed;
+    bool is_on_behalf; /* `on_behalf` of the request that is being decided */
 
     struct kind_counts counts;
     struct forward_outbox *outboxes; /* one for each worker, or NULL if there is only one worker */

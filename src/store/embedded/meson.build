@@ -5,6 +5,7 @@ store_embedded_lib = static_library(
     'database.c',
     'embedded.c',
     'forward.c',
+    'handed_terms.c',
     'journal.c',
     'kind_counts.c',
     'last_token.c',

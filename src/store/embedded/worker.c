@@ -32,7 +32,8 @@ static void on_put_lease(void *arg, const struct stored_lease *record)
         worker->last_token = record->token;
     }
     if (worker->store->writer != NULL) {
-        batch_put_lease(worker->filling, record, is_grant);
+        batch_put_lease(worker->filling, record, is_grant,
+                        handed_terms_put(&worker->handed, record, worker->is_on_behalf));
         if (worker->in_flight != NULL && !worker->down &&
             worker->filling->changes.n >= EMBEDDED_BACKLOG_BYTES) {
             lease_table_freeze(worker->table, "the disk cannot keep up with writes; retry later");
@@ -45,6 +46,7 @@ static void on_delete_lease(void *arg, struct str kind, struct str election, boo
     struct embedded_worker *worker = arg;
     if (worker->store->writer != NULL) {
         batch_delete_lease(worker->filling, kind, election);
+        handed_terms_remove(&worker->handed, kind, election);
         embedded_worker_queue_flush(worker);
     }
 }
@@ -318,6 +320,8 @@ static void send_batch(struct embedded_worker *worker)
     worker->filling = batch == &worker->batches[0] ? &worker->batches[1] : &worker->batches[0];
     worker->filling->sequence = batch->sequence + 1;
     worker->in_flight = batch;
+    batch->worker_index = worker->index;
+    batch->handed_ms = handed_terms_longest_ms(&worker->handed);
     writer_post(worker->store->writer, batch);
 }
 
@@ -388,7 +392,9 @@ void embedded_worker_decide(struct embedded_worker *worker, struct election_requ
         worker_complete(worker, request);
         return;
     }
+    worker->is_on_behalf = request->on_behalf;
     lease_table_decide(worker->table, now, loop_wall(worker->loop), request, &outcome);
+    worker->is_on_behalf = false;
     if (outcome.changed) {
         /* the flush sends the batch to the writer and updates the expiry timer */
         embedded_worker_queue_flush(worker);
@@ -532,6 +538,7 @@ void embedded_worker_fini(struct embedded_worker *worker)
     loop_timer_stop(worker->loop, &worker->retry);
     lease_table_free(worker->table);
     kind_counts_fini(&worker->counts);
+    handed_terms_fini(&worker->handed);
     forward_fini(worker);
     for (size_t i = 0; i < ARRAY_LENGTH(worker->batches); i++) {
         batch_fini(&worker->batches[i]);

@@ -29,8 +29,10 @@ struct write_batch {
     uint64_t sequence;              /* increases by one with each batch of a worker */
     struct buf changes;
     size_t n_changes;
-    uint64_t max_token; /* the greatest token among the changes */
-    int32_t max_term_ms;
+    uint64_t max_token;  /* the greatest token among the changes */
+    int32_t max_term_ms; /* the longest term among the changes, except those that `handed_ms` covers */
+    int32_t handed_ms;   /* the longest of the owner's handed terms after these changes (handed_terms.h) */
+    unsigned worker_index;
     /* Requests that wait for this batch. Only the worker accesses this list. */
     QUEUE(struct election_request) waiting;
     struct error outcome; /* the result of the commit, set by the writer */
@@ -44,8 +46,12 @@ void batch_fini(struct write_batch *batch);
 /* Discards the changes. The caller must have removed the waiting requests. */
 void batch_clear(struct write_batch *batch);
 
-/* Adds a lease to the batch. `is_grant` is true for a new lease, and false if only its term grew. */
-void batch_put_lease(struct write_batch *batch, const struct stored_lease *record, bool is_grant);
+/*
+ * Adds a lease to the batch. `is_grant` is true for a new lease, and false if only its term grew. `is_handed` is
+ * true if `handed_ms` will cover the term.
+ */
+void batch_put_lease(struct write_batch *batch, const struct stored_lease *record, bool is_grant,
+                     bool is_handed);
 void batch_delete_lease(struct write_batch *batch, struct str kind, struct str election);
 
 void batch_add_journal_entry(struct write_batch *batch, const struct journal_entry *entry);
@@ -65,7 +71,8 @@ void batch_for_each_grant(const struct write_batch *batch,
                           void (*visit)(void *arg, const struct stored_lease *record), void *arg);
 
 /* Starts the writer thread, which takes ownership of startup->db. `startup` must outlive the writer. */
-enum err writer_start(struct writer **out, struct startup *startup, struct error *error) EA_MUST_CHECK;
+enum err writer_start(struct writer **out, struct startup *startup, unsigned n_workers,
+                      struct error *error) EA_MUST_CHECK;
 
 /* Queues a batch for the next transaction. Any thread can call this. */
 void writer_post(struct writer *writer, struct write_batch *batch);

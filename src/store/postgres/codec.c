@@ -123,6 +123,9 @@ static void add_body(const struct cas_record *r, struct buf *out)
         buf_format(out, "%s%d", i == 0 ? ",\"terms\":[" : ",", r->terms_ms[i]);
     }
     buf_add_str(out, STR("]"));
+    if (r->is_unused) {
+        buf_format(out, ",\"used_term\":%d", r->used_term_ms);
+    }
     if (election_options_are_set(&r->options)) {
         char text[ELECTION_OPTIONS_TEXT_BYTES];
         add_string(out, ",\"options\":", str_from(text, election_options_format(&r->options, text)));
@@ -159,7 +162,8 @@ void pg_value_write_over(const struct cas_record *replaced, struct cas_record *r
     struct buf after = BUF_EMPTY;
     add_body(replaced, &before);
     add_body(record, &after);
-    bool only_renews = replaced->version[0] != '\0' && str_eq(buf_str(&before), buf_str(&after));
+    bool only_renews =
+        replaced->version[0] != '\0' && !record->is_unused && str_eq(buf_str(&before), buf_str(&after));
     record->renews = only_renews ? cas_record_base(replaced) : 0;
     add_head(record, out);
     buf_add_str(out, buf_str(&after));
@@ -209,6 +213,9 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
         const json_t *term = terms != NULL ? json_array_get(terms, i) : json_object_get(doc, "longest");
         r->terms_ms[i] = (int32_t)get_number(term, INT32_MAX, &ok);
     }
+    const json_t *used_term = json_object_get(doc, "used_term");
+    r->is_unused = used_term != NULL;
+    r->used_term_ms = r->is_unused ? (int32_t)get_number(used_term, INT32_MAX, &ok) : 0;
     r->acquired.us = get_number(json_object_get(doc, "elected"), INT64_MAX, &ok);
     r->renewed.us = get_number(json_object_get(doc, "renewed"), INT64_MAX, &ok);
     r->changes = get_number(json_object_get(doc, "changes"), INT64_MAX / 2, &ok);

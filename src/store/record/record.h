@@ -69,6 +69,12 @@ struct cas_record {
      * granted or renewed.
      */
     int32_t terms_ms[CAS_TERMS_KEPT];
+    /*
+     * True if the current lease got its term from a handover, and the holder has not used it since (H6). When
+     * such a lease ends, terms_ms[0] returns to `used_term_ms`, or is removed if that is 0.
+     */
+    bool is_unused;
+    int32_t used_term_ms;
     struct wall acquired;
     struct wall renewed;
     /*

@@ -72,6 +72,7 @@ static void plan_duration(const struct cas_decision *d, struct mono not_before)
     const struct election_options *current = &d->view->options;
     plan->options = election_options_are_set(current) ? *current : d->request->options;
     plan->term_ms = (int32_t)round_up_ms(d->view, (int64_t)d->request->term_ms * US_PER_MS);
+    plan->on_behalf = d->request->on_behalf;
     plan->metadata = d->request->metadata;
     plan->decided = d->now;
     plan->expires = lease_expiry(d->now, plan->term_ms, not_before);
@@ -104,6 +105,7 @@ static bool plan_renewal(const struct cas_decision *d)
                                  .token = (int64_t)d->view->token,
                                  .acquired = d->view->elected_at};
     d->plan->replaced = version_of(d->view->renewed_at);
+    d->plan->shows_use = !d->request->on_behalf;
     plan_duration(d, d->view->expires);
     return false;
 }
@@ -259,6 +261,7 @@ static bool decide_resign(const struct cas_decision *d)
         return finish(d, EA_NOT_FOUND); /* a delayed resignation must not end a newer lease (E5) */
     }
     plan_end(d->view, ACTION_RESIGNED, d->wall, d->plan);
+    d->plan->shows_use = d->request->token != 0; /* an operator who resumes specifies only the name */
     return false;
 }
 
@@ -293,6 +296,7 @@ static bool decide_set_checkpoint(const struct cas_decision *d)
     }
     plan_unchanged_lease(d, PLAN_SET, d->view->options);
     d->plan->checkpoint = d->request->checkpoint;
+    d->plan->shows_use = true;
     return false;
 }
 
@@ -357,24 +361,53 @@ static void add_change(struct cas_record *record, struct cas_change change)
     record->changes++;
 }
 
+/* Called when an unused lease ends. */
+static void remove_unused_term(struct cas_record *record)
+{
+    record->terms_ms[0] = record->used_term_ms;
+    if (record->used_term_ms == 0) {
+        memmove(&record->terms_ms[0], &record->terms_ms[1],
+                (CAS_TERMS_KEPT - 1) * sizeof record->terms_ms[0]);
+        record->terms_ms[CAS_TERMS_KEPT - 1] = 0;
+    }
+    record->is_unused = false;
+}
+
+/* Updates the terms that determine the length of a hold-off. `record` starts as a copy of the view's. */
 static void add_term(struct cas_record *record, const struct cas_plan *plan, const struct cas_view *view)
 {
-    int64_t ms = plan->term_ms;
-    if (plan->kind == PLAN_GRANT && view->record.token == plan->token) {
+    bool is_grant = plan->kind == PLAN_GRANT;
+    bool is_vacant = plan->holder[0] == '\0';
+    int64_t ms = is_vacant ? 0 : plan->term_ms;
+    /* A lost write may have been the holder's first renewal (H6). */
+    bool is_complete = view_exists(view) && !view->record.inherited;
+    record->is_unused = record->is_unused && is_complete && !plan->shows_use;
+    if (is_grant && view->record.token == plan->token) {
         return; /* the write is repeated (R4), and one nonce must stand for one record (R11) */
     }
-    if (plan->kind == PLAN_GRANT) {
+    bool ends_unused = record->is_unused && (is_grant || is_vacant);
+    if (ends_unused) {
+        remove_unused_term(record);
+    }
+    if (is_grant) {
         memmove(&record->terms_ms[1], &record->terms_ms[0],
                 (CAS_TERMS_KEPT - 1) * sizeof record->terms_ms[0]);
         record->terms_ms[0] = 0;
         /*
          * Store the duration, not the term. After a handover the duration can be longer, because it includes
-         * the time that the old lease had left.
+         * the time that the old lease had left. The rest of an unused lease is covered by H5 alone.
          */
-        ms = plan->duration_ms < INT32_MAX ? plan->duration_ms : INT32_MAX;
-    } else if (view->longest_ms > cas_record_longest_ms(record) && view->longest_ms > ms) {
+        if (!ends_unused) {
+            ms = plan->duration_ms < INT32_MAX ? plan->duration_ms : INT32_MAX;
+        }
+    } else if (!ends_unused && view->longest_ms > cas_record_longest_ms(record) && view->longest_ms > ms) {
         /* the back end lost the write that stored this longer term, so store it again */
         ms = view->longest_ms;
+        is_complete = false;
+    }
+    if (plan->on_behalf && !record->is_unused && (is_grant || is_complete)) {
+        record->is_unused = true;
+        record->used_term_ms = record->terms_ms[0];
     }
     if (ms > record->terms_ms[0]) {
         record->terms_ms[0] = (int32_t)ms;

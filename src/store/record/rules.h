@@ -51,6 +51,8 @@ struct cas_plan {
     struct mono decided;
     struct mono expires;
     int32_t term_ms;
+    bool on_behalf; /* a handover grants or renews the lease in the holder's name */
+    bool shows_use; /* the request shows that the holder of the current lease has used it (H6) */
 };
 
 /*

@@ -122,6 +122,7 @@ struct attempt *attempt_new(struct quorum *q, struct election_request *request, 
     a->wall = q->now.wall;
     a->term_ms = request->term_ms;
     a->priority = request->priority;
+    a->on_behalf = request->on_behalf;
     a->resigned_token = request->past;
     a->deadline = mono_min(request->deadline, mono_add_ms(q->now.mono, q->options.operation_timeout_ms));
     /* Timers can fire late, so time out slightly early to complete the request by its deadline (I25). */
@@ -254,6 +255,7 @@ struct quorum_command *attempt_command(struct attempt *a, struct attempt_slot *s
         .term_ms = a->term_ms,
         .token = a->claim.token,
         .owner = a->claim.owner,
+        .on_behalf = a->on_behalf,
         .priority = a->priority,
         .wall = a->wall,
         .user = NULL,

@@ -223,6 +223,7 @@ struct attempt {
     struct wall wall;
     int32_t term_ms;
     int32_t priority;
+    bool on_behalf;
     /*
      * stored_term_ms is the term of the election's last lease, read from the node during a hold-off.
      * holdoff_nonce identifies that hold-off, so that a later hold-off reads the term again.

@@ -30,7 +30,7 @@ def assemble(names):
     loss = files.pop("loss", "")
     return {
         word: tuple(
-            parts["clock"] + (loss if re.search(r"evictions\(|amnesiac\(|record_term\(", body) else "")
+            parts["clock"] + (loss if re.search(r"evictions\(|amnesiac\(|_term\(", body) else "")
             + (parts[edition] + parts["common"] if re.search(r"load\(|facts\(|expiries", body) else "")
             + (parts["history"] if "notice(" in body else "") + body
             for edition in ("expiry6", "expiry7"))

@@ -397,6 +397,35 @@ static void a_leader_hands_over_to_whom_it_was_told_to_and_others_come_first_aft
     assert_int_equal(failover_state(&s.f), ELECTION_OVER);
 }
 
+static void a_leader_hands_over_with_the_requested_term_unless_its_own_is_longer(void **state)
+{
+    static const struct {
+        const char *earlier_successor;
+        uint64_t token;
+        int32_t requested_ms;
+        int32_t term_ms;
+    } rows[] = {
+        {NULL, 11, 600000, 600000}, {NULL, 11, 1000, 3000},         {NULL, 11, 0, 3000},
+        {NULL, 10, 600000, 3000},   {"parked", 11, 600000, 600000}, {"other", 11, 600000, 3000},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct scene s;
+        init(&s, ELECTION_RACE, 1);
+        elect(&s, 11);
+        if (rows[i].earlier_successor != NULL) {
+            failover_hand_over(&s.f, rows[i].earlier_successor, s.now);
+        }
+        failover_on_message(&s.f,
+                            &(struct peer_message){.type = PEER_STEP_DOWN,
+                                                   .token = rows[i].token,
+                                                   .candidate = STR("parked"),
+                                                   .by_handover = true,
+                                                   .waited_ms = rows[i].requested_ms},
+                            s.now);
+        assert_int_equal(failover_handover_term_ms(&s.f), rows[i].term_ms);
+    }
+}
+
 static void a_handover_that_fails_becomes_a_resignation_of_that_very_token(void **state)
 {
     struct scene s;
@@ -928,6 +957,7 @@ int main(void)
         cmocka_unit_test(the_lease_is_kept_while_on_start_ends_but_not_for_ever),
         cmocka_unit_test(a_leader_hands_over_to_a_more_wanted_node_after_its_work_has_ended),
         cmocka_unit_test(a_leader_hands_over_to_whom_it_was_told_to_and_others_come_first_afterwards),
+        cmocka_unit_test(a_leader_hands_over_with_the_requested_term_unless_its_own_is_longer),
         cmocka_unit_test(a_handover_that_fails_becomes_a_resignation_of_that_very_token),
         cmocka_unit_test(fail_back_delay_and_min_tenure_are_waited_for),
         cmocka_unit_test(who_died_while_leading_is_not_alive_when_the_next_is_elected),

@@ -73,6 +73,22 @@ static void a_renewal_or_resignation_reports_its_result(void **state)
     script_check(rows, ARRAY_LENGTH(rows));
 }
 
+#define PAUSE     "elect handover e b 10m --drain 2s"
+#define LEFT(ms)  "200 {'token':'7','expires_in':" #ms "}"
+#define B_IS_LIVE "200 {'candidates':[{'name':'b'}]}"
+
+static void a_pause_that_came_out_short_is_repeated(void **state)
+{
+    static const struct script_row rows[] = {
+        {PAUSE, {INFO LEASE, "PUT -> " LEFT(540000)}, 0, "b leads now*"},
+        {PAUSE, {INFO LEASE, "PUT -> " LEFT(539999), "PUT *'from':'b' -> " LEFT(600000)}, 0, "*for 10 min*"},
+        {PAUSE, {INFO LEASE, "PUT -> " LEFT(4000), "PUT -> " UNAVAILABLE}, 3, "electctl: no quorum\n"},
+        {PAUSE, {INFO B_IS_LIVE, "PUT -> " LEFT(4000)}, 0, "b leads now*"},
+        {"elect handover e b 10m", {INFO LEASE, "PUT -> " LEFT(4000)}, 0, "b leads now*"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
 static void a_terminal_is_warned_if_two_leaders_can_overlap(void **state)
 {
     static const struct script_row rows[] = {
@@ -153,6 +169,7 @@ int main(void)
         cmocka_unit_test(an_invalid_argument_sends_no_request),
         cmocka_unit_test(a_campaign_succeeds_only_if_it_is_elected),
         cmocka_unit_test(a_renewal_or_resignation_reports_its_result),
+        cmocka_unit_test(a_pause_that_came_out_short_is_repeated),
         cmocka_unit_test(a_terminal_is_warned_if_two_leaders_can_overlap),
         cmocka_unit_test(a_handover_keeps_its_condition),
         cmocka_unit_test(a_step_down_stops_at_the_first_failure),

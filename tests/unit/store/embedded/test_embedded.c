@@ -428,6 +428,55 @@ static void after_a_power_cut_nothing_is_granted_until_the_longest_term_is_over(
     assert_int_equal(state_of(rig, reason), STORE_UP);
 }
 
+static void a_handed_term_lengthens_the_wait_only_while_its_lease_lasts(void **state)
+{
+    struct request_step {
+        enum election_op op;
+        const char *election;
+        int32_t term_ms;
+        bool on_behalf;
+    };
+    const struct request_step pause = {OP_HANDOVER, "e", 60000, true};
+    const struct request_step resume = {OP_RESIGN, "e"};
+    const struct request_step wait = {OP_GET, "e"}; /* until the lease has expired */
+    const struct {
+        struct request_step steps[5];
+        int64_t wait_ms;
+    } rows[] = {
+        {{pause}, 60000},
+        {{pause, resume}, RIG_TERM_MS},
+        {{pause, wait, {OP_CAMPAIGN, "e", RIG_TERM_MS}}, RIG_TERM_MS},
+        {{pause, resume, pause}, 60000},
+        {{pause, {OP_HANDOVER, "f", 30000, true}, resume}, 30000},
+        {{pause, {OP_CAMPAIGN, "f", 30000}, {OP_RESIGN, "f"}, resume}, 30000},
+        {{pause, {OP_HANDOVER, "e", RIG_TERM_MS}}, 60000},
+        {{pause, resume, {OP_CAMPAIGN, "e", 60000}, resume}, 60000},
+        {{{OP_HANDOVER, "e", 60000}, resume}, 60000},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct rig rig;
+        rig_init(&rig);
+        assert_int_equal(rig_open(&rig, NULL), EA_OK);
+        rig_op(&rig, OP_CAMPAIGN, "other", "a");
+        for (const struct request_step *step = rows[i].steps; step->election != NULL; step++) {
+            rig_advance_ms(&rig, step->op == OP_GET ? 60000 : 0);
+            rig_ask(&rig, (struct election_request){.op = step->op,
+                                                    .election = str_of(step->election),
+                                                    .candidate = STR("x"),
+                                                    .term_ms = step->term_ms,
+                                                    .on_behalf = step->on_behalf});
+        }
+        copy_of_a_running_store_replaces_it(&rig);
+        rig_boot(&rig, "22222222-2222-2222-2222-222222222222");
+        assert_int_equal(rig_open(&rig, NULL), EA_OK);
+        rig_advance_ms(&rig, rows[i].wait_ms - 1);
+        assert_int_equal(rig_op(&rig, OP_CAMPAIGN, "new", "a")->err, EA_UNAVAILABLE);
+        rig_advance_ms(&rig, 1);
+        assert_true(rig_op(&rig, OP_CAMPAIGN, "new", "a")->elected);
+        rig_fini(&rig);
+    }
+}
+
 /* Opens after a power cut, restarts in order a moment later: whether nothing is granted still. */
 static void check_wait_survives_restart(struct rig *rig)
 {
@@ -795,6 +844,7 @@ int main(void)
         HOLDS(elections_are_counted_also_after_a_restart),
         HOLDS(after_a_kill_nothing_has_to_be_waited_for),
         HOLDS(after_a_power_cut_nothing_is_granted_until_the_longest_term_is_over),
+        cmocka_unit_test(a_handed_term_lengthens_the_wait_only_while_its_lease_lasts),
         HOLDS(the_real_store_records_the_boot_id_of_the_kernel),
         HOLDS(after_a_reboot_in_order_nothing_has_to_be_waited_for),
         HOLDS(a_wait_begun_in_power_mode_is_not_forgotten_by_a_restart),

@@ -22,7 +22,7 @@ local function claim(e, at, display)
     return 'amnesiac'
   end
   local ago = ended_ago(e)
-  record_term(node, ARGV[at + 5], now)
+  record_term(node, ARGV[at + 5], now, e.lease_key)
   local former = e.token and former_fence(e) or text(e.fence_alone)
   raise_fence(e, tonumber(token), write(e, candidate, token, owner, now + tonumber(ARGV[at + 5]), '\n^' .. former))
   local options = notice(display, at + 6, e, 'elected', token, candidate, ago, ARGV[at + 11])

@@ -25,7 +25,7 @@ if e.lease then
   replaced = '\n' .. text(e.expires) .. ' ' .. #e.lease .. '\n' .. e.lease .. old
 end
 local ago = ended_ago(e)
-record_term(node, ARGV[8])
+record_term(node, ARGV[8], nil, e.lease_key)
 raise_fence(e, tonumber(token), write(e, candidate, token, owner, now_ms() + tonumber(ARGV[8]), replaced))
 local options = notice(5, 9, e, e.token and 'handed_over' or 'elected', token, candidate, ago)
 return {'ok', e.lease or '', e.token or 0, options}

@@ -12,10 +12,9 @@ local answers = {}
 local term, term_ends, term_text, term_week
 
 -- Most leases of a call have one term: its texts are made once.
-local function ends_of(px, expires)
+local function ends_of(px, expires, lease_key)
   if px ~= term then
-    term, term_ends = px, now + px
-    record_term(node, px, now)
+    term, term_ends = not record_term(node, px, now, lease_key) and px, now + px
     term_text, term_week = text(term_ends), text(term_ends + WEEK)
   end
   if term_ends > expires then
@@ -42,7 +41,7 @@ local function look(at, known)
   if held_by > owner then -- "clock.agent", both padded to one length
     owner = held_by
   end
-  local ends, fence_ends = ends_of(ARGV[at + 2], expires)
+  local ends, fence_ends = ends_of(ARGV[at + 2], expires, KEYS[at])
   call('PEXPIREAT', KEYS[at], ends)
   call('SET', KEYS[at + 1], digits .. ' ' .. owner .. ' ' .. candidate, 'PXAT', ends)
   call('PEXPIREAT', KEYS[at + 2], fence_ends)

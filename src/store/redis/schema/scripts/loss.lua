@@ -22,8 +22,47 @@ local function note_term(terms, term, now)
   return terms
 end
 
-local function record_term(node, term, now)
-  node.terms = node.terms and note_term(node.terms, term, now or now_ms())
+-- The field `handed` has a line "END TERM LEASE_KEY" for each lease that got its term from a handover. Such a term counts
+-- like those in `terms`, but only until the lease ends, so that a pause leaves nothing behind.
+local HANDED_LINE, HANDED_BYTES = '((%d+) (%d+) ([^\n]*)\n)', 16384
+
+-- Returns the field without the lease's line and without expired lines, and the end and term of the lease's line.
+local function handed_without(lease_key, now)
+  local handed, kept, its_end, its_term = try('HGET', KEYS[1], 'handed'), {}, 0, 0
+  for line, ends, term, key in string.gmatch(type(handed) == 'string' and handed or '', HANDED_LINE) do
+    if tonumber(ends) > now and key == lease_key then
+      its_end, its_term = tonumber(ends), tonumber(term)
+    elseif tonumber(ends) > now then
+      kept[#kept + 1] = line
+    end
+  end
+  return table.concat(kept), its_end, its_term
+end
+
+-- A term that ends in ".0" is set on the holder's behalf. Returns true for such a term, which applies to one lease only.
+local function record_term(node, term, now, lease_key)
+  if not node.terms then
+    return false
+  end
+  now = now or now_ms()
+  local ms = string.match(term, '^(%d+)%.0$')
+  if ms then
+    local others, ends, longest = handed_without(lease_key, now)
+    if #others < HANDED_BYTES then
+      local line = text(math.max(ends, now + ms)) .. ' ' .. text(math.max(longest, tonumber(ms))) .. ' ' .. lease_key
+      try('HSET', KEYS[1], 'handed', others .. line .. '\n')
+      return true
+    end
+  end
+  node.terms = note_term(node.terms, ms or term, now)
+  return ms ~= nil
+end
+
+local function forget_handed_term(lease_key)
+  local others, ends = handed_without(lease_key, now_ms())
+  if ends > 0 then
+    try('HSET', KEYS[1], 'handed', others)
+  end
 end
 
 -- Calls INFO at most once per script, and only when a reply depends on it.

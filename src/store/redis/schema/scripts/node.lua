@@ -3,7 +3,7 @@
 --   mark, marker it must have (empty: none), marker, floor, ceiling, max_term, key layout or nothing, hold-off or nothing
 --   raise, marker it must have, ceiling, max_term
 -- Flags may follow the verb: `single` (the only node), `volatile` (detect evictions), `dry` (a read writes nothing).
-local FACTS = {'marker', 'floor', 'ceiling', 'max_term', 'evicted', 'terms', 'synced', 'holdoff'}
+local FACTS = {'marker', 'floor', 'ceiling', 'max_term', 'evicted', 'terms', 'synced', 'holdoff', 'handed'}
 local verb = string.match(ARGV[1], '^%a+')
 local single, volatile = string.find(ARGV[1], ' single'), string.find(ARGV[1], ' volatile')
 local facts = call('HMGET', KEYS[1], unpack(FACTS))
@@ -72,6 +72,12 @@ if single or counter then
   local old, new = string.match(facts[6] or '', '^%d+ (%d+) (%d+)$')
   reply[7] = counter and facts[5] ~= '' and counter ~= (facts[5] or '0') and 1 or 0
   reply[8] = old and math.max(old, new) or reply[5]
+  -- A lease that had not ended when an agent last reached this data may have been renewed in a lost write.
+  for _, ends, term in string.gmatch(facts[9] or '', HANDED_LINE) do
+    if tonumber(ends) >= tonumber(facts[7] or '0') then
+      reply[8] = math.max(reply[8], term)
+    end
+  end
   reply[9], reply[10] = facts[7] or '0', facts[8] or ''
 end
 return reply

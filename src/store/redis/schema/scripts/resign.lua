@@ -13,6 +13,9 @@ if e.lease ~= candidate or (token > 0 and e.token ~= token) or (owner ~= '' and 
   return {'no', e.lease, e.token or 0}
 end
 call('DEL', e.lease_key, e.tenure_key) -- first: a full server takes nothing from a script that has not written yet
+if token == 0 then -- an operator who resumes specifies only the name
+  forget_handed_term(e.lease_key)
+end
 if e.token then
   if owner == '' or ARGV[5] == '1' then
     raise_fence(e, e.token + 1)
