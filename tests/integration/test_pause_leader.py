@@ -1,18 +1,24 @@
-"""Runs the recipe "Pausing a leader" of docs/operations/troubleshooting.md on PostgreSQL."""
+"""Runs the recipe "Pausing a leader" of docs/operations/troubleshooting.md, and checks the hold-offs after it."""
 import os
+import re
 import signal
 import sys
+from collections.abc import Callable
 
 import pytest
 
 from harness import sdk
+from harness.agent import Agent
 from harness.electctl import Electctl
 from harness.pairs import postgres_for
 from harness.ports import free_port
+from harness.previous import RELEASE_0_5, released
 from harness.program import BUILD, Program, wait_for
+from harness.redis import Server
+from harness.redis_setup import PATIENT, on, servers  # noqa: F401
+from harness.rest_calls import campaign, extend, resign
 from test_docs import ROOT, command
 
-pytestmark = pytest.mark.thorough
 REPLICA = """
 import signal, sys
 from election_agent import Election
@@ -29,6 +35,8 @@ signal.sigwait([signal.SIGTERM])
 election.close()
 """
 PAUSE, RESUME = command("docs/operations/troubleshooting.md", "electctl elect handover").splitlines()
+PAUSE_MS = 600000
+TERM_MS = 30000
 
 
 def run_line(line, url):
@@ -36,6 +44,7 @@ def run_line(line, url):
     sdk.execute("bash", "-c", line, cwd=ROOT, PATH=f"{BUILD}:/usr/bin:/bin", ELECTCTL_STORE=url, ELECTCTL_HOST=f"127.0.0.1:{free_port()}")
 
 
+@pytest.mark.thorough
 @pytest.mark.timed
 def test_no_replica_works_during_the_pause(request):
     def replica(priority):
@@ -64,20 +73,117 @@ def test_no_replica_works_during_the_pause(request):
     wait_for(lambda: starts() > 1, "the work to resume", 30)
 
 
-@pytest.mark.parametrize("later_leases, is_long", [(2, True), (3, False)])
-def test_the_pause_lengthens_the_hold_off_until_three_more_leases(agents, request, later_leases, is_long):
-    def campaign():
-        return agent.json("POST", "/election/scheduler", {"candidate": "ann", "term": 60000})[1]
+def succeeds(*words: str) -> str:
+    status, out, err = Electctl().run(*words, host="none")
+    assert status == 0, out + err
+    return out
 
-    def hold_off_ms():
-        campaign()
+
+def left_ms(agent: Agent) -> int:
+    status, lease = agent.json("GET", "/election/scheduler")
+    return lease["expires_in"] if status == 200 and lease["leader"] == "maintenance" else 0
+
+
+def start_agent(request: pytest.FixtureRequest, agents: Callable[..., Agent], store: str) -> tuple[Agent, str]:
+    if store == "redis":
+        url = request.getfixturevalue("servers")()[0].url
+        return agents(**on([url], LEASE_MAX_TERM="1h", **PATIENT)).start(), url
+    url = postgres_for(request).url()
+    return agents(DRIVER=None, STORE=url).start(), url
+
+
+@pytest.mark.parametrize("store, route, release", [
+    ("postgres", "--store", None), ("redis", "--host", None),
+    pytest.param("postgres", "--host", None, marks=pytest.mark.repetition), pytest.param("redis", "--store", None, marks=pytest.mark.repetition),
+    pytest.param("postgres", "--store", RELEASE_0_5, marks=pytest.mark.thorough, id="earlier leader")])
+def test_the_pause_of_a_direct_leader_lasts_as_requested(request: pytest.FixtureRequest, agents: Callable[..., Agent], store: str, route: str,
+                                                         release: str | None) -> None:
+    def pause(term: str) -> None:
+        if route == "--host":  # without electctl, which would repeat a pause that came out short
+            body = {"leader": "maintenance", "term": int(term[:-1]) * 60000, "drain": 10000}
+            assert agent.json("PUT", "/election/scheduler", body)[0] == 200
+        else:
+            run_line(PAUSE.replace("10m", term), url)
+
+    electctl = released("electctl", release) if release else BUILD / "electctl"
+    agent, url = start_agent(request, agents, store)
+    worker = Program().run(electctl, "run", "--store", url, "--term", "30s", "--restart", "scheduler", "--",
+                           "sh", "-c", "echo started; exec sleep 600")
+    request.addfinalizer(worker.kill)
+    worker.wait_for(lambda: "started" in worker.log, "the leader", 30)
+    pause("10m")
+    assert PAUSE_MS / 2 < left_ms(agent) <= PAUSE_MS
+    pause("30m")
+    assert left_ms(agent) > 2 * PAUSE_MS and worker.log.count("started") == 1
+    run_line(RESUME, url)
+    assert not left_ms(agent)
+
+
+def run_history(agent: Agent, url: str, history: str) -> None:
+    """A leader with an ordinary term is followed by a pause, which is extended once."""
+    wait_for(lambda: campaign(agent, "scheduler", "ann", TERM_MS)[1].get("elected"), "the first leader", 30)
+    assert resign(agent, "scheduler", "ann")[0] == 200
+    run_line(PAUSE, url)
+    run_line(PAUSE, url)
+    if history == "used":
+        assert extend(agent, "scheduler", "maintenance", PAUSE_MS)[0] == 200
+    if history != "running":
+        run_line(RESUME, url)
+
+
+@pytest.mark.parametrize("history", ["resumed", "used", pytest.param("running", marks=pytest.mark.repetition)])
+def test_only_a_used_or_running_pause_lengthens_the_hold_off_on_postgres(request: pytest.FixtureRequest, agents: Callable[..., Agent],
+                                                                         history: str) -> None:
+    def hold_off_ms() -> int:
+        campaign(agent, "scheduler", "ann", TERM_MS)
         return int(agent.json("GET", "/elections/default/scheduler")[1].get("blocked_for", 0))
+
+    def reported_ms(*options: str) -> int:
+        found = re.search(r"hold-off blocks election default/scheduler for another (\d+) s", succeeds("doctor", "--store", server.url(), *options))
+        return int(found[1]) * 1000 if found else 0
 
     server = postgres_for(request)
     agent = agents(DRIVER=None, STORE=server.url()).start()
-    for line in PAUSE, RESUME:
-        run_line(line, server.url())
-    for _ in range(later_leases):
-        assert campaign()["elected"] and agent.json("DELETE", "/election/scheduler", {"leader": "ann"})[0] == 200
+    run_history(agent, server.url(), history)
+    assert not reported_ms()
+    agent.stop()
     server.crash()
-    assert (wait_for(hold_off_ms, "the hold-off", 30) > 480000) == is_long
+    expected_ms = TERM_MS if history == "resumed" else PAUSE_MS
+    assert reported_ms() == expected_ms  # the hold-off begins with the next client
+    agent = agents("restarted", DRIVER=None, STORE=server.url()).start()
+    blocked_ms = wait_for(hold_off_ms, "the hold-off", 30)
+    assert (blocked_ms > TERM_MS) == (history != "resumed")
+    assert expected_ms - TERM_MS <= reported_ms() <= blocked_ms + 1000
+    assert reported_ms("--store-holdoff", "1h") > PAUSE_MS
+
+
+@pytest.mark.parametrize("history", ["resumed", "used", "running"])
+def test_only_a_used_or_running_pause_lengthens_the_hold_off_on_redis(agents: Callable[..., Agent], servers: Callable[..., list[Server]],  # noqa: F811
+                                                                      history: str) -> None:
+    [node] = servers()
+    settings = on([node], LEASE_MAX_TERM="1h", **PATIENT)
+    agent = agents(**settings).start()
+    run_history(agent, node.url, history)
+    agent.stop()
+    node.call("HSET", "ela/info/node", "marker", "0" * 40 + node.call("HGET", "ela/info/node", "marker")[40:])  # as after a restart
+    agents("restarted", **settings).start()
+    shared_term_ms = int(wait_for(lambda: node.call("HGET", "ela/info/node", "holdoff"), "the hold-off").split()[3])
+    assert shared_term_ms == (TERM_MS if history == "resumed" else 60000)
+    assert ("a pause for up to" in succeeds("doctor", "--store", node.url)) == (history != "resumed")
+
+
+@pytest.mark.thorough
+def test_a_renewal_by_an_earlier_release_counts_as_a_use(request: pytest.FixtureRequest, agents: Callable[..., Agent]) -> None:
+    """That release marks the write as a mere renewal, so the new agent rebuilds the row from its cache."""
+    server = postgres_for(request)
+    old, new = (agents(name, DRIVER=None, EMBEDDED_PATH=None, STORE=server.url()) for name in ("old", "new"))
+    old.program = released("election-agent", RELEASE_0_5)
+    for agent in old, new:
+        agent.start()
+    assert new.json("PUT", "/election/scheduler", {"leader": "maintenance", "term": PAUSE_MS})[0] == 200
+    wait_for(lambda: extend(old, "scheduler", "maintenance", PAUSE_MS)[0] == 200, "the renewal")
+    assert '"renews"' in server.sql("SELECT value FROM ela_records WHERE key LIKE 'election/%'")
+    assert campaign(old, "other", "ann", TERM_MS)[1]["elected"]
+    wait_for(lambda: "ann" in str(new.json("GET", "/election/default")[1]), "the next poll")
+    assert resign(new, "scheduler", "maintenance")[0] == 200
+    assert f'"longest":{PAUSE_MS},' in server.sql("SELECT value FROM ela_records WHERE key = 'election/default/scheduler'")

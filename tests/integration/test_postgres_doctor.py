@@ -2,6 +2,7 @@
 import pytest
 
 from harness.postgres import PASSWORD, Postgres
+from test_docs import command
 from test_postgres import postgres, prefix  # noqa: F401
 from test_postgres_clients import electctl, findings, job_runs
 from test_postgres_tables import database  # noqa: F401
@@ -31,6 +32,33 @@ def test_own_schema_is_healthy_beside_a_migration_history(postgres, database):  
     postgres.sql("CREATE TABLE _prisma_migrations ()", database)
     assert problems(*store) == "note: schema election does not exist yet; it is created on first use"
     assert job_runs(*store) and problems(*store) == ""
+
+
+def test_other_key_prefixes_in_the_schema(postgres: Postgres, database: str, url: str) -> None:  # noqa: F811
+    postgres.sql("CREATE TABLE sales_records ()", database)
+    assert job_runs(url, "--key-prefix", "eal") and job_runs(url, "--key-prefix", "staging")
+    assert problems(url).startswith("note: schema public also has tables for the key prefix public.eal, public.staging;")
+    assert "prefix public.eal, public.ela, public.staging;" in problems(url, "--key-prefix", "unused")
+
+
+def test_a_hold_off_lists_the_longest_waits_first(postgres: Postgres, database: str, url: str) -> None:  # noqa: F811
+    postgres.sql("""INSERT INTO ela_records SELECT 'election/k/a%2F' || n, regexp_replace(value, '"longest":\\d+', '"longest":' || n * 3600000),
+                    version, epoch, written FROM ela_records, generate_series(1, 11) n WHERE key LIKE 'election/%'; DELETE FROM ela_epoch""", database)
+    blocked = [line for line in problems(url).splitlines() if "hold-off blocks" in line]
+    assert len(blocked) == 11 and blocked[0].endswith("election k/a/11 for another 39600 s")
+    assert blocked[-1].endswith("2 more elections for up to 3600 s")
+
+
+@pytest.mark.parametrize("staging_prefix", ["election.ela", pytest.param("election.staging", marks=pytest.mark.repetition)])
+def test_the_manual_restores_a_dump_into_a_new_database(postgres: Postgres, database: str, staging_prefix: str) -> None:  # noqa: F811
+    source, staging = postgres.url(database), postgres.url(database + "_staging")
+    postgres.sql(f"CREATE DATABASE {database}_staging OWNER app")
+    postgres.sql("CREATE TABLE orders AS SELECT 1 id", database, "app")
+    assert job_runs(source, "--key-prefix", "election.ela") and job_runs(staging, "--key-prefix", staging_prefix)
+    for line in command("docs/stores/postgresql.md", "pg_dump").splitlines():
+        postgres.tool(*line.replace("postgres://app@db/app", source).replace("postgres://app@db/staging", staging).split())
+    assert postgres.sql("SELECT id FROM orders", database + "_staging") == "1"
+    assert problems(staging, "--key-prefix", staging_prefix) == ""
 
 
 def test_write_access_for_everyone(postgres, database, url):  # noqa: F811

@@ -166,6 +166,8 @@ static void read_node(struct examined_server *server, const struct resp_value *v
         reply.marker.exists && facts->hello.master) {
         facts->recovering = reply.evicted || !quorum_marker_matches(&reply.marker, facts->hello.run_id, 0);
         facts->holdoff_ms = quorum_holdoff_left_ms(&reply.holdoff, 0, reply.node_us / 1000);
+        facts->longest_holdoff_ms =
+            quorum_holdoff_left_ms(&reply.holdoff, reply.recent_term_ms, reply.node_us / 1000);
     }
 }
 

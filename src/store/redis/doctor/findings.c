@@ -159,12 +159,19 @@ static void check_recovery(struct finding_context *context)
     const struct server_facts *facts = context->facts;
     if (facts->holdoff_ms > 0) {
         emit(context, REDIS_NOTE,
-             "recovering: hold-off for another %" PRId64 " s; leases can be renewed but not granted",
+             "recovering: hold-off for another %" PRId64
+             " s in all elections; leases can be renewed but not granted",
              facts->holdoff_ms / 1000 + 1);
     } else if (facts->recovering) {
         emit(context, REDIS_NOTE,
              "recovering: may have lost data, and is excluded from the quorum until an agent or electctl run "
              "readmits it");
+    }
+    if (facts->longest_holdoff_ms > facts->holdoff_ms) {
+        emit(context, REDIS_NOTE,
+             "the hold-off blocks elections with a long term or a pause for up to %" PRId64
+             " s; to list those with waiting candidates, run doctor with --host",
+             facts->longest_holdoff_ms / 1000 + 1);
     }
 }
 

@@ -82,6 +82,28 @@ static void notes_are_no_illness(void **state)
     assert_non_null(strstr(told, "note all: before Redis 7.0"));
 }
 
+static void a_hold_off_is_reported_until_the_longest_term_has_passed(void **state)
+{
+    static const struct {
+        int64_t shared_ms;
+        int64_t longest_ms;
+        bool blocks_all;
+        bool blocks_some;
+    } rows[] = {{0, 0, false, false},
+                {9500, 9500, true, false},
+                {9500, 599500, true, true},
+                {0, 599500, false, true}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct server_facts facts[3];
+        well(facts);
+        facts[0].holdoff_ms = rows[i].shared_ms;
+        facts[0].longest_holdoff_ms = rows[i].longest_ms;
+        findings_report(facts, 1, 1, &options);
+        assert_int_equal(strstr(told, "another 10 s in all elections") != NULL, rows[i].blocks_all);
+        assert_int_equal(strstr(told, "a pause for up to 600 s") != NULL, rows[i].blocks_some);
+    }
+}
+
 static void one_shard_without_a_majority_is_too_few(void **state)
 {
     struct server_facts facts[3];
@@ -105,6 +127,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_clock_may_differ_and_must_run_evenly),
         cmocka_unit_test(notes_are_no_illness),
+        cmocka_unit_test(a_hold_off_is_reported_until_the_longest_term_has_passed),
         cmocka_unit_test(one_shard_without_a_majority_is_too_few),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
