@@ -157,6 +157,7 @@ def test_only_a_used_or_running_pause_lengthens_the_hold_off_on_postgres(request
     assert reported_ms("--store-holdoff", "1h") > PAUSE_MS
 
 
+@pytest.mark.repetition(quick="resumed")
 @pytest.mark.parametrize("history", ["resumed", "used", "running"])
 def test_only_a_used_or_running_pause_lengthens_the_hold_off_on_redis(agents: Callable[..., Agent], servers: Callable[..., list[Server]],  # noqa: F811
                                                                       history: str) -> None:
@@ -166,9 +167,11 @@ def test_only_a_used_or_running_pause_lengthens_the_hold_off_on_redis(agents: Ca
     run_history(agent, node.url, history)
     agent.stop()
     node.call("HSET", "ela/info/node", "marker", "0" * 40 + node.call("HGET", "ela/info/node", "marker")[40:])  # as after a restart
-    agents("restarted", **settings).start()
+    agent = agents("restarted", **settings).start()
     shared_term_ms = int(wait_for(lambda: node.call("HGET", "ela/info/node", "holdoff"), "the hold-off").split()[3])
     assert shared_term_ms == (TERM_MS if history == "resumed" else 60000)
+    blocked = wait_for(lambda: re.search(r"retry in (\d+) s", campaign(agent, "scheduler", "ann", TERM_MS)[1].get("message", "")), "the rejection")
+    assert history == "used" or (int(blocked[1]) > 120) == (history == "running")
     assert ("a pause for up to" in succeeds("doctor", "--store", node.url)) == (history != "resumed")
 
 
@@ -184,6 +187,6 @@ def test_a_renewal_by_an_earlier_release_counts_as_a_use(request: pytest.Fixture
     wait_for(lambda: extend(old, "scheduler", "maintenance", PAUSE_MS)[0] == 200, "the renewal")
     assert '"renews"' in server.sql("SELECT value FROM ela_records WHERE key LIKE 'election/%'")
     assert campaign(old, "other", "ann", TERM_MS)[1]["elected"]
-    wait_for(lambda: "ann" in str(new.json("GET", "/election/default")[1]), "the next poll")
+    wait_for(lambda: "ann" in str(new.json("GET", "/elections/default")[1]), "the next poll")
     assert resign(new, "scheduler", "maintenance")[0] == 200
     assert f'"longest":{PAUSE_MS},' in server.sql("SELECT value FROM ela_records WHERE key = 'election/default/scheduler'")

@@ -58,17 +58,20 @@ local function record_term(node, term, now, lease_key)
   return ms ~= nil
 end
 
-local function forget_handed_term(lease_key)
-  local others, ends = handed_without(lease_key, now_ms())
-  if ends > 0 then
-    try('HSET', KEYS[1], 'handed', others)
-  end
-end
-
 -- Calls INFO at most once per script, and only when a reply depends on it.
 local function is_amnesiac(node)
   if node.evicted and node.evicted ~= '' and not node.amnesiac then
     node.amnesiac, node.evicted = node.evicted ~= evictions(), false
   end
   return node.amnesiac
+end
+
+-- Called after a resignation. The election's own term stops counting once `synced` is later than the end of its lease. A
+-- connected agent would advance `synced` within a second, but there may be none.
+local function forget_handed_term(node, lease_key)
+  local now = now_ms()
+  local others, ends = handed_without(lease_key, now)
+  if ends > 0 and not is_amnesiac(node) then
+    try('HSET', KEYS[1], 'handed', others, 'synced', text(now + 1))
+  end
 end
