@@ -62,7 +62,11 @@ static void store(struct rig *rig, struct cas_record *record)
 
 static void take_step(struct rig *rig, enum step step)
 {
-    static const struct election_request requests[] = {
+    static const struct {
+        enum election_op op;
+        int32_t term_ms;
+        bool on_behalf;
+    } requests[] = {
         [CAMPAIGN] = {.op = OP_CAMPAIGN, .term_ms = SHORT_MS},
         [LONG_CAMPAIGN] = {.op = OP_CAMPAIGN, .term_ms = LONG_MS},
         [PAUSE] = {.op = OP_HANDOVER, .term_ms = LONG_MS, .on_behalf = true},
@@ -71,7 +75,7 @@ static void take_step(struct rig *rig, enum step step)
         [CLAIM] = {.op = OP_HANDOVER, .term_ms = SHORT_MS},
         [LONG_CLAIM] = {.op = OP_HANDOVER, .term_ms = LONG_MS},
         [RENEW] = {.op = OP_RENEW, .term_ms = LONG_MS},
-        [CHECKPOINT] = {.op = OP_SET_CHECKPOINT, .checkpoint = STR_INIT("c")},
+        [CHECKPOINT] = {.op = OP_SET_CHECKPOINT},
         [RESUME] = {.op = OP_RESIGN},
         [RESIGN] = {.op = OP_RESIGN},
         [SET_OPTIONS] = {.op = OP_SET_OPTIONS},
@@ -92,9 +96,12 @@ static void take_step(struct rig *rig, enum step step)
         view_begin_epoch(&rig->view, (struct cas_epoch){.follows_loss = true, .began = rig->now});
         plan_write_back(&rig->view, rig->now, wall_of(rig), &plan);
     } else {
-        struct election_request request = requests[step];
-        request.candidate = STR("x");
-        request.token = step == RESIGN ? rig->view.token : 0;
+        struct election_request request = {.op = requests[step].op,
+                                           .candidate = STR("x"),
+                                           .token = step == RESIGN ? rig->view.token : 0,
+                                           .term_ms = requests[step].term_ms,
+                                           .on_behalf = requests[step].on_behalf,
+                                           .checkpoint = STR("c")};
         assert_false(rules_decide(&rig->view, &request, rig->now, wall_of(rig), &plan));
     }
     plan_build_record(&plan, &rig->view, &record);
