@@ -1,7 +1,8 @@
 -- ARGV: marker, candidate, token or 0, owner or nothing, 1 to raise the fence also where no lease is, or one
 -- without a tenure, notice... Where an owner is named the fence is raised with 1 only: another one may count other nodes, and
 -- needs this one back.
-local e = load(load_node(), 2)
+local node = load_node()
+local e = load(node, 2)
 local candidate, token, owner = ARGV[2], tonumber(ARGV[3]), ARGV[4]
 
 -- Removes the resigned lease from those that handovers have saved in the grant, so that no rollback puts it back.
@@ -41,5 +42,8 @@ if e.token then
     raise_fence(e, e.token + 1)
   end
   notice(5, 6, e, 'resigned', text(e.token), candidate)
+end
+if token == 0 and node.terms then -- an operator who resumes specifies only the name
+  forget_handed_term(node, e.lease_key)
 end
 return {'ok', e.token or 0}
