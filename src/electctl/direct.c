@@ -177,12 +177,6 @@ static void drain(struct direct *direct, const struct election_request *handover
         return;
     }
     uint64_t first = lease->token;
-    if (is_leader(direct, handover->candidate)) { /* This extends a pause. */
-        struct election_request renewal = campaign;
-        renewal.token = first;
-        (void)submit(direct, &renewal, OP_RENEW);
-        return;
-    }
     struct mono deadline =
         mono_add_ms(mono_max(loop_now(direct->loop), lease->expires), drain_ms + DRAIN_SLACK_MS);
     while (!is_leader(direct, handover->candidate)) {

@@ -37,6 +37,7 @@ election.close()
 PAUSE, RESUME = command("docs/operations/troubleshooting.md", "electctl elect handover").splitlines()
 PAUSE_MS = 600000
 TERM_MS = 30000
+EXTEND = re.sub(r"--drain[ =]\S+", "--from maintenance", PAUSE)
 
 
 def run_line(line, url):
@@ -98,12 +99,12 @@ def start_agent(request: pytest.FixtureRequest, agents: Callable[..., Agent], st
     pytest.param("postgres", "--store", RELEASE_0_5, marks=pytest.mark.thorough, id="earlier leader")])
 def test_the_pause_of_a_direct_leader_lasts_as_requested(request: pytest.FixtureRequest, agents: Callable[..., Agent], store: str, route: str,
                                                          release: str | None) -> None:
-    def pause(term: str) -> None:
+    def pause() -> None:
         if route == "--host":  # without electctl, which would repeat a pause that came out short
-            body = {"leader": "maintenance", "term": int(term[:-1]) * 60000, "drain": 10000}
+            body = {"leader": "maintenance", "term": PAUSE_MS, "drain": 10000}
             assert agent.json("PUT", "/election/scheduler", body)[0] == 200
         else:
-            run_line(PAUSE.replace("10m", term), url)
+            run_line(PAUSE, url)
 
     electctl = released("electctl", release) if release else BUILD / "electctl"
     agent, url = start_agent(request, agents, store)
@@ -111,9 +112,9 @@ def test_the_pause_of_a_direct_leader_lasts_as_requested(request: pytest.Fixture
                            "sh", "-c", "echo started; exec sleep 600")
     request.addfinalizer(worker.kill)
     worker.wait_for(lambda: "started" in worker.log, "the leader", 30)
-    pause("10m")
+    pause()
     assert PAUSE_MS / 2 < left_ms(agent) <= PAUSE_MS
-    pause("30m")
+    run_line(EXTEND.replace("10m", "30m"), url)
     assert left_ms(agent) > 2 * PAUSE_MS and worker.log.count("started") == 1
     run_line(RESUME, url)
     assert not left_ms(agent)
@@ -124,7 +125,7 @@ def run_history(agent: Agent, url: str, history: str) -> None:
     wait_for(lambda: campaign(agent, "scheduler", "ann", TERM_MS)[1].get("elected"), "the first leader", 30)
     assert resign(agent, "scheduler", "ann")[0] == 200
     run_line(PAUSE, url)
-    run_line(PAUSE, url)
+    run_line(EXTEND, url)
     if history == "used":
         assert extend(agent, "scheduler", "maintenance", PAUSE_MS)[0] == 200
     if history != "running":
@@ -190,3 +191,21 @@ def test_a_renewal_by_an_earlier_release_counts_as_a_use(request: pytest.Fixture
     wait_for(lambda: "ann" in str(new.json("GET", "/elections/default")[1]), "the next poll")
     assert resign(new, "scheduler", "maintenance")[0] == 200
     assert f'"longest":{PAUSE_MS},' in server.sql("SELECT value FROM ela_records WHERE key = 'election/default/scheduler'")
+
+
+@pytest.mark.thorough
+def test_an_earlier_release_waits_for_the_term_of_a_handover_after_an_eviction(agents: Callable[..., Agent],
+                                                                              servers: Callable[..., list[Server]]) -> None:  # noqa: F811
+    [node] = servers(1, "--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru")
+    old = agents(**on([node], LEASE_MAX_TERM="1h", **PATIENT))
+    old.program = released("election-agent", RELEASE_0_5)
+    old.start()
+    assert campaign(old, "other", "ann", TERM_MS)[1]["elected"]
+    wait_for(lambda: node.call("HGET", "ela/info/node", "terms"), "the recent terms")
+    old.stop()
+    succeeds("elect", "handover", "scheduler", "bob", "10m", "--store", node.url)
+    node.call("CONFIG", "SET", "maxmemory", 1)
+    wait_for(lambda: not node.call("GET", "ela/scheduler"), "the eviction")
+    node.call("CONFIG", "SET", "maxmemory", "100mb")
+    old.start()
+    assert int(wait_for(lambda: node.call("HGET", "ela/info/node", "holdoff"), "the hold-off").split()[3]) == PAUSE_MS

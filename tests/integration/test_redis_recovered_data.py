@@ -61,7 +61,7 @@ def deploy(servers, mode):
     """Returns the servers of each node, and the agent's settings."""
     if mode == "cluster":
         nodes = [make_cluster(servers, count) for count in (2, 1, 3)]
-        return nodes, on_clusters(nodes, THREADS=2)
+        return nodes, on_clusters(nodes, THREADS=2, REDIS_OPERATION_TIMEOUT="3s")
     if mode == "sharding":
         nodes = [servers(2) for _ in range(3)]
         return nodes, on([f"{first.url}?addr=127.0.0.1:{second.port}" for first, second in nodes], REDIS_MODE="sharding", THREADS=2)

@@ -9,7 +9,7 @@ foreach name, link_args : {
   'overload_log': [],
   'preset': [],
   'required': [],
-  'systemd': '-Wl,--wrap=notify_send,--wrap=api_store_ready,--wrap=worker_start_accepting',
+  'systemd': '-Wl,--wrap=notify_send,--wrap=api_store_ready,--wrap=store_status,--wrap=worker_start_accepting',
   'warnings': '-Wl,--wrap=listener_host,--wrap=listener_is_local',
 }
   exe = executable(

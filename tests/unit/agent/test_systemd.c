@@ -5,8 +5,9 @@
 #include "agent/internal.h"
 
 static bool is_store_ready;
+static bool is_failure_permanent;
 
-/* The linker substitutes these three functions. Their calls appear in the fixture's log. */
+/* The linker substitutes these functions. Their calls appear in the fixture's log. */
 bool fake_notify(const char *state, int timeout_ms) __asm__("__wrap_notify_send");
 bool fake_notify(const char *state, int timeout_ms)
 {
@@ -26,6 +27,12 @@ bool fake_ready(struct api *api)
     return is_store_ready;
 }
 
+void fake_status(struct store *store, struct store_status *out) __asm__("__wrap_store_status");
+void fake_status(struct store *store, struct store_status *out)
+{
+    *out = (struct store_status){.permanent = is_failure_permanent};
+}
+
 static void passed_sockets_wait_for_the_store_for_10_seconds(void **state)
 {
     static const struct {
@@ -33,14 +40,20 @@ static void passed_sockets_wait_for_the_store_for_10_seconds(void **state)
         int64_t after_ms;
         bool is_store_ready;
         bool is_ready;
-    } rows[] = {{0, 0, false, true}, {1, 10, true, true}, {1, 9999, false, false}, {1, 10000, false, true}};
+        bool is_failure_permanent;
+    } rows[] = {{0, 0, false, true, false},
+                {1, 10, true, true, false},
+                {1, 9999, false, false, false},
+                {1, 10000, false, true, false},
+                {1, 10, false, true, true}};
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         fixture_init();
         struct agent_worker workers[2] = {{.loop = fixture.loop}};
         struct agent agent = {.workers = workers, .n_workers = 2, .n_passed = rows[i].n_passed};
-        is_store_ready = false;
+        is_store_ready = is_failure_permanent = false;
         agent_accept_when_ready(&agent);
         is_store_ready = rows[i].is_store_ready;
+        is_failure_permanent = rows[i].is_failure_permanent;
         advance_ms(rows[i].after_ms);
         assert_row(i, count_logged("READY=1") == rows[i].is_ready);
         assert_row(i, count_logged("accept") == 2 * rows[i].n_passed * rows[i].is_ready);

@@ -394,30 +394,6 @@ static void a_handover_completes_without_a_store_event_when_its_target_is_electe
     assert_int_equal(handover->status, 200);
 }
 
-static void a_drain_renews_the_lease_only_of_a_target_that_led_from_the_start(void **state)
-{
-    static const struct {
-        const char *first_leader;
-        uint64_t renewed_token; /* 0 if the lease has ended meanwhile */
-        unsigned status;
-    } rows[] = {{"b", 2, 200}, {"b", 0, 409}, {"x", 0, 200}};
-    struct fixture *fx = *state;
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct fake_exchange *handover = rest_call(fx, HTTP_METHOD_PUT, "/election/default/e",
-                                                   "{\"leader\":\"b\",\"term\":10000,\"drain\":1000}");
-        decide(fx, asked(fx, OP_GET, "b"), rows[i].first_leader, 2, 5000);
-        if (rows[i].first_leader[0] == 'b') {
-            struct election_request *renewal = asked(fx, OP_RENEW, "b");
-            assert_true(renewal->on_behalf && renewal->token == 2 && renewal->term_ms == 10000);
-            decide(fx, renewal, "b", rows[i].renewed_token, 10000);
-        } else {
-            fixture_advance_ms(fx, 1000);
-            decide(fx, asked(fx, OP_GET, "b"), "b", 3, 5000);
-        }
-        assert_int_equal(handover->status, rows[i].status);
-    }
-}
-
 static void who_names_options_campaigns_not_while_the_election_moves(void **state)
 {
     struct fixture *fx = *state;
@@ -491,7 +467,6 @@ int main(void)
         TEST(a_handover_that_elects_nobody_is_answered),
         TEST(who_is_named_by_a_handover_waits_for_no_lock_delay),
         TEST(a_handover_continues_immediately_when_its_target_stops_waiting),
-        TEST(a_drain_renews_the_lease_only_of_a_target_that_led_from_the_start),
         TEST(a_handover_completes_without_a_store_event_when_its_target_is_elected),
         TEST(who_names_options_campaigns_not_while_the_election_moves),
         TEST(a_draining_agent_sends_those_who_wait_away),

@@ -3,7 +3,7 @@
 --   mark, marker it must have (empty: none), marker, floor, ceiling, max_term, key layout or nothing, hold-off or nothing
 --   raise, marker it must have, ceiling, max_term
 -- Flags may follow the verb: `single` (the only node), `volatile` (detect evictions), `dry` (a read writes nothing).
-local FACTS = {'marker', 'floor', 'ceiling', 'max_term', 'evicted', 'terms', 'synced', 'holdoff', 'handed'}
+local FACTS = {'marker', 'floor', 'ceiling', 'max_term', 'evicted', 'terms', 'synced', 'holdoff', 'handed', 'used_term'}
 local verb = string.match(ARGV[1], '^%a+')
 local single, volatile = string.find(ARGV[1], ' single'), string.find(ARGV[1], ' volatile')
 local facts = call('HMGET', KEYS[1], unpack(FACTS))
@@ -69,9 +69,9 @@ local t = call('TIME')
 local reply = {answer, facts[1] or '', facts[2] or '0', facts[3] or '0', facts[4] or '0',
                tonumber(t[1]) * 1000000 + tonumber(t[2])}
 if single or counter then
-  local old, new = string.match(facts[6] or '', '^%d+ (%d+) (%d+)$')
+  local since, old, new = string.match(facts[6] or '', '^(%d+) (%d+) (%d+)$')
   reply[7] = counter and facts[5] ~= '' and counter ~= (facts[5] or '0') and 1 or 0
-  reply[8] = old and math.max(old, new) or reply[5]
+  reply[8] = old and math.max(used_old_term(facts[10], since, old), new) or reply[5]
   -- A lease that had not ended when an agent last reached this data may have been renewed in a lost write.
   for _, ends, term in string.gmatch(facts[9] or '', HANDED_LINE) do
     if tonumber(ends) >= tonumber(facts[7] or '0') then
