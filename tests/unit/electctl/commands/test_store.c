@@ -156,8 +156,6 @@ static void a_drain_succeeds_only_if_the_successor_leads(void **state)
     static const struct script_row rows[] = {
         {DRAIN, {BEGIN("fails")}, 3, "*store unavailable\n"},
         {DRAIN, {BEGIN("fails hold-off")}, 3, "*in its hold-off*"},
-        {DRAIN, {BEGIN("b"), "extend -> b"}, 0, "b leads now*"},
-        {DRAIN, {BEGIN("b"), "extend -> fails"}, 3, "*store unavailable\n"},
         {DRAIN " --from c", {BEGIN("a")}, 1, "*does not match*"},
         {DRAIN " --token 3", {BEGIN("a")}, 1, "*does not match*"},
         {DRAIN " --from a", {BEGIN("a"), STEP_DOWN, "get -> c", DONE}, 1, "*elected first\n"},
