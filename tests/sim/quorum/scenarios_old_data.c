@@ -85,6 +85,18 @@ void s29_renewal_finds_an_older_token(struct stage *stage)
     EXPECT(stage, stage_said(renewal, EA_UNAVAILABLE));
 }
 
+/* A leader resigns while a node is down. Both other nodes confirm that, so the node need not wait. */
+void s29_node_missed_a_resignation(struct stage *stage)
+{
+    uint64_t token = stage_crown(stage, 0, A, TERM_MS);
+    node_die(stage->sim, 0);
+    (void)stage_resign(stage, 0, A, token);
+    stage_run(stage, 20);
+    node_boot(stage->sim, 0, MEMORY_KEPT);
+    stage_run(stage, GRACE_MS);
+    EXPECT(stage, node_admitted(stage->sim, 0) && stage_stands(stage, A, token) == 0);
+}
+
 /* Node 0 returns with an earlier lease, node 1 has the valid one, and node 2 has none. */
 void s29_old_lease_does_not_prove_a_vacancy(struct stage *stage)
 {

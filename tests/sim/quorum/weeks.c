@@ -6,7 +6,7 @@
  *     with or without data, hung, flushed, cut off, backed up, given a replica), as long as each server counts again before
  *     the next fault. It counts again when every agent says so and what runs has been put back there.
  *   - Nothing lost, nothing waited for. A server that comes back with its memory counts again within seconds; one without
- *     it at the latest when the terms that ran then are over. What it lacks it has after the next extension at the latest.
+ *     it, or after a blackout on whose leases the servers disagree, when the terms that ran then are over. What it lacks it has after the next extension at the latest.
  *
  * All other checks are on as well. And where all servers come back empty, what the agents know of goes on: its leaders lead, and
  * nobody else is elected.
@@ -393,11 +393,33 @@ static int64_t holdoff_us(const struct qsim *sim)
     return sim->n_nodes == 1 && restarted ? MINUTE_US : 0;
 }
 
+static bool nodes_disagree(struct qsim *sim)
+{
+    for (uint8_t election = 0; election < sim->n_elections; election++) {
+        for (unsigned node = 0; node < sim->n_nodes; node++) {
+            const struct tenure_key *grant = node_tenure(sim, node, election);
+            unsigned holders = 0;
+            for (unsigned other = 0; grant != NULL && other < sim->n_nodes; other++) {
+                const struct tenure_key *copy = node_tenure(sim, other, election);
+                holders += copy != NULL && copy->claim.token == grant->claim.token ? 1 : 0;
+            }
+            if (grant != NULL && holders < sim->n_nodes) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 static void check_nothing_waited_for(struct qsim *sim)
 {
-    const struct week *week = &sim->week;
+    struct week *week = &sim->week;
+    /* Without a ready majority, nothing proves whether a lease that some nodes lack has ended (I17). */
+    if (week->fault == BLACKOUT && nodes_disagree(sim)) {
+        week->unsettled_at = sim->now;
+    }
     int64_t most_us = SECONDS_US + holdoff_us(sim) + (faults[week->fault].loses ? week->running_us : 0);
-    if (sim->now - week->healed > most_us) {
+    if (sim->now - week->healed > most_us && sim->now - week->unsettled_at > SECONDS_US) {
         trace_fail(sim->trace, "check_nothing_waited_for",
                    "%s of %u: it does not count %" PRId64 " ms after it was over", faults[week->fault].name,
                    week->node, (sim->now - week->healed) / US_PER_MS);

@@ -7,8 +7,8 @@
  * token. The first matching case applies:
  *
  *  1. The lease cannot be on a majority, even counting the nodes that lost data or did not reply. A node that
- *     returns with old data could give it one, so it is removed from the recovering nodes if another lease
- *     is active. Otherwise those nodes wait until it is replaced or expires (I18).
+ *     returns with old data could give it one, so it is removed from the recovering nodes if a majority of
+ *     ready nodes confirms its end. Otherwise those nodes wait until it is replaced or expires (I18).
  *  2. This agent has granted or renewed a later lease, which a majority has lost. If all nodes replied and
  *     none has seen a higher token, the later lease is copied to all nodes (I19).
  *  3. A majority of nodes is ready and holds the lease. The lease is active, and is copied to every other
@@ -115,6 +115,7 @@ static void restore_record(struct quorum *q, struct attempt *a, struct attempt_s
     s->was_recovering = s->was_recovering || reply->result == QUORUM_RECOVERING;
     s->left_ms = reply->left_ms;
     s->seen = (struct quorum_claim){0};
+    s->name_hash = s->result == QUORUM_NAME ? attempt_hash_name(q, reply->name) : 0;
     if (s->result != QUORUM_NAME || reply->token == 0) {
         return;
     }
@@ -277,21 +278,26 @@ static void finish(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Returns true if a majority of ready nodes holds one token. Nothing less proves that another lease has ended,
- * because nodes with old data or without a token can make a valid lease appear to lack a majority.
+ * Returns true if a majority of ready nodes holds one token, or has no lease of this holder. Nothing less proves
+ * that the lease has ended, because nodes with old data or without a token can hide a valid lease's majority.
  */
-static bool has_active_grant(const struct quorum *q, const struct attempt *a)
+static bool has_ended(const struct quorum *q, const struct attempt *a, const struct attempt_slot *lease)
 {
+    unsigned without_holder = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        if (count_replies(q, a, a->slots[i].seen.token).ready_holding >= q->majority) {
+        const struct attempt_slot *s = &a->slots[i];
+        if (count_replies(q, a, s->seen.token).ready_holding >= q->majority) {
             return true;
         }
+        bool is_reliable = slot_is_current(a, s) && !s->was_recovering &&
+                           (s->result == QUORUM_NAME || s->result == QUORUM_NONE);
+        without_holder += is_reliable && s->name_hash != lease->name_hash ? 1 : 0;
     }
-    return false;
+    return without_holder >= q->majority;
 }
 
 /*
- * Handles a lease that appears to have ended. Removes it from the recovering nodes if another lease is active,
+ * Handles a lease that appears to have ended. Removes it from the recovering nodes if the ready ones prove that,
  * and otherwise keeps them from rejoining (I18). On ready nodes, the lease is left to expire.
  */
 static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t token)
@@ -302,7 +308,7 @@ static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t
             s->in_flight) {
             continue;
         }
-        if (!has_active_grant(q, a) && !q->faults.remove_unverified) {
+        if (!has_ended(q, a, s) && !q->faults.remove_unverified) {
             restore_of(a)->is_unsettled = true;
         } else {
             send_removal(q, a, s);
