@@ -32,6 +32,27 @@ static void log_holdoff(const char *name, enum quorum_node_state state, int64_t 
                 LOG_TEXT("why", reason));
 }
 
+static void log_state(const char *name, enum quorum_node_state before, enum quorum_node_state state,
+                      const char *reason, int64_t holdoff_ms, bool starting)
+{
+    const char *state_name = quorum_node_state_name(state);
+    if (state == QUORUM_NODE_READY) {
+        log_info("redis", "node is ready", LOG_TEXT("node", name),
+                 LOG_TEXT("was", quorum_node_state_name(before)));
+    } else if (state == QUORUM_NODE_CHECKING) {
+        log_debug("redis", "checking node", LOG_TEXT("node", name), LOG_TEXT("why", reason));
+    } else if (holdoff_ms > 0) {
+        log_holdoff(name, state, holdoff_ms, reason);
+    } else if (state == QUORUM_NODE_RECOVERING && starting) {
+        /* Every node of a new deployment briefly recovers at startup, so this is not a warning. */
+        log_info("redis", "node is joining the quorum", LOG_TEXT("node", name), LOG_TEXT("state", state_name),
+                 LOG_TEXT("why", reason));
+    } else {
+        log_warning("redis", "node is excluded from the quorum", LOG_TEXT("node", name),
+                    LOG_TEXT("state", state_name), LOG_TEXT("why", reason));
+    }
+}
+
 static void report_state(struct redis_store *store, struct redis_health *health,
                          const struct redis_conn *conn, enum quorum_node_state state, const char *reason,
                          int64_t holdoff_ms)
@@ -57,31 +78,14 @@ static void report_state(struct redis_store *store, struct redis_health *health,
      */
     health->permanent =
         state == QUORUM_NODE_UNFIT ? conn->hello.master : state == QUORUM_NODE_DOWN && conn->permanent;
-    bool starting = store->workers_started < store->n_workers;
-    bool rejects_writes = health->rejects_writes;
+    /*
+     * Log under the lock, so that the last line shows the current state even if two workers report at once.
+     * If the node rejects writes, health_set_rejects_writes() logs that it is ready once it accepts them.
+     */
+    if (changed && !store->closing && !(state == QUORUM_NODE_READY && health->rejects_writes)) {
+        log_state(name, before, state, reason, holdoff_ms, store->workers_started < store->n_workers);
+    }
     uv_mutex_unlock(&store->lock);
-    if (!changed || store->closing) {
-        return;
-    }
-    const char *state_name = quorum_node_state_name(state);
-    if (state == QUORUM_NODE_READY && rejects_writes) {
-        return; /* health_set_rejects_writes() logs that the node is ready once it accepts writes again */
-    }
-    if (state == QUORUM_NODE_READY) {
-        log_info("redis", "node is ready", LOG_TEXT("node", name),
-                 LOG_TEXT("was", quorum_node_state_name(before)));
-    } else if (state == QUORUM_NODE_CHECKING) {
-        log_debug("redis", "checking node", LOG_TEXT("node", name), LOG_TEXT("why", reason));
-    } else if (holdoff_ms > 0) {
-        log_holdoff(name, state, holdoff_ms, reason);
-    } else if (state == QUORUM_NODE_RECOVERING && starting) {
-        /* Every node of a new deployment briefly recovers at startup, so this is not a warning. */
-        log_info("redis", "node is joining the quorum", LOG_TEXT("node", name), LOG_TEXT("state", state_name),
-                 LOG_TEXT("why", reason));
-    } else {
-        log_warning("redis", "node is excluded from the quorum", LOG_TEXT("node", name),
-                    LOG_TEXT("state", state_name), LOG_TEXT("why", reason));
-    }
 }
 
 void health_report_address(struct redis_store *store, unsigned node, unsigned position,
