@@ -572,6 +572,12 @@ const struct election_event *bench_event(struct bench *bench, size_t n)
 {
     wait_until(bench, has_events, &n);
     (void)settle(bench);
+    for (size_t i = 0; bench->n_events != n && i < bench->n_events; i++) {
+        const struct election_event *event = &bench->events[i];
+        print_error("event %zu: action %d, leader \"%.*s\", previous \"%.*s\", token %llu\n", i + 1,
+                    (int)event->action, (int)event->leader.n, event->leader.p, (int)event->previous.n,
+                    event->previous.p, (unsigned long long)event->token);
+    }
     assert_int_equal(bench->n_events, n);
     return &bench->events[n - 1];
 }

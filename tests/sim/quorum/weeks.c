@@ -395,12 +395,12 @@ static int64_t holdoff_us(const struct qsim *sim)
 
 static bool nodes_disagree(struct qsim *sim)
 {
-    for (uint8_t election = 0; election < sim->n_elections; election++) {
+    for (unsigned election = 0; election < sim->n_elections; election++) {
         for (unsigned node = 0; node < sim->n_nodes; node++) {
-            const struct tenure_key *grant = node_tenure(sim, node, election);
+            const struct tenure_key *grant = node_tenure(sim, node, (uint8_t)election);
             unsigned holders = 0;
             for (unsigned other = 0; grant != NULL && other < sim->n_nodes; other++) {
-                const struct tenure_key *copy = node_tenure(sim, other, election);
+                const struct tenure_key *copy = node_tenure(sim, other, (uint8_t)election);
                 holders += copy != NULL && copy->claim.token == grant->claim.token ? 1 : 0;
             }
             if (grant != NULL && holders < sim->n_nodes) {

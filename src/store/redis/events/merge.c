@@ -565,7 +565,10 @@ void merge_track(struct merge *merge, struct merge_now now, struct str kind, str
     if (item == NULL || item->reading || lease->token < item->token) {
         return;
     }
-    if (lease->token > item->token || (item->has_leader && is_current(item, lease))) {
+    if (lease->token > item->token && item->has_leader && mono_before(now.mono, item->expires)) {
+        /* Only the notices, which the read may have overtaken, tell why the lease ended early. */
+        item->read_at = mono_min(item->read_at, mono_add_ms(now.mono, CONFIRM_WAIT_MS));
+    } else if (lease->token > item->token || (item->has_leader && is_current(item, lease))) {
         (void)apply_leader(merge, item, now, lease);
     } else { /* The client's read may be older than the last report, so only a new read can correct it. */
         item->read_at = mono_min(item->read_at, now.mono);

@@ -98,7 +98,8 @@ void merge_on_notice(struct merge *merge, struct merge_now now, unsigned node,
 
 /*
  * Starts tracking a lease that a client request has read, so that its end will be reported. If the election
- * is already tracked with an older lease, the change is reported immediately.
+ * is already tracked with an older lease, the change is reported: immediately if that lease has ended, and
+ * otherwise once the notices arrive or another read confirms it.
  */
 void merge_track(struct merge *merge, struct merge_now now, struct str kind, struct str election,
                  const struct merge_lease *lease);

@@ -439,6 +439,19 @@ static void track(struct table *t, const char *leader, uint64_t token)
         &(struct merge_lease){MERGE_HAS_LEADER, str_of(leader), token, mono_add_ms(t->now.mono, 500)});
 }
 
+static void a_client_read_that_overtakes_the_notices_waits_for_them(void **state)
+{
+    struct table *t = *state;
+    heard_by_two(t, ACTION_ELECTED, "A", 5);
+    track(t, "B", 6);
+    heard_by_two(t, ACTION_HANDED_OVER, "B", 6);
+    expect(t, "elected A 5 after P; handed_over B 6 after A; ");
+    track(t, "C", 7); /* its notices are lost */
+    advance_ms(t, 100);
+    answer(t, MERGE_HAS_LEADER, "C", 7, 500);
+    expect(t, "expired B 6; elected C 7 after B; ");
+}
+
 static void read_that_is_overtaken_by_an_election_is_repeated(void **state)
 {
     struct table *t = *state;
@@ -532,6 +545,7 @@ int main(void)
         TEST(a_foreign_leader_ends_a_tenure_of_ours),
         TEST(an_election_without_a_leader_is_forgotten_after_a_minute),
         TEST(hints_of_a_lying_node_are_bounded),
+        TEST(a_client_read_that_overtakes_the_notices_waits_for_them),
         TEST(read_that_is_overtaken_by_an_election_is_repeated),
         TEST(vacancy_does_not_end_a_lease_that_waited_behind_a_resignation),
         TEST(read_does_not_restore_a_resigned_lease),
