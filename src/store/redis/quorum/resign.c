@@ -109,7 +109,7 @@ static bool force_raises_fence(const struct attempt *a, const struct attempt_slo
 /*
  * Returns true if no REPAIR command can write the resigned lease back to this node. Either the node rejects
  * the resigned token, or it holds a lease with a higher token. If that lease is from a handover, RESIGN has
- * removed the copy of the resigned lease that a rollback would put back.
+ * removed the copy of the resigned lease that a rollback would restore.
  *
  * A lease without a token gives no such protection. If it is the resigning candidate's lease, it can still
  * receive a token. If it is another candidate's lease, it can be rolled back.
