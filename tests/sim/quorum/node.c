@@ -723,6 +723,7 @@ void node_execute(struct qsim *sim, struct flight *flight)
     const struct quorum_command *c = &flight->copy;
     flight->reply = (struct quorum_reply){.result = QUORUM_OK, .left_ms = -1};
     flight->name = NOBODY;
+    flight->replication = self->replication;
     sim->counters->commands++;
     sim->counters->stale_commands += flight->conn->stale;
     bool writes = c->verb != QUORUM_PEEK && c->verb != QUORUM_READ && c->verb != QUORUM_NODE_READ &&
@@ -731,7 +732,6 @@ void node_execute(struct qsim *sim, struct flight *flight)
         flight->reply.result = QUORUM_FAILED;
         return;
     }
-    flight->replication = self->replication;
     struct call call = {
         .sim = sim,
         .node = node,

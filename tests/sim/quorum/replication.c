@@ -52,6 +52,31 @@ static int64_t longest_linger_us(struct qsim *sim)
     return ms * US_PER_MS * 99 / 100;
 }
 
+static void fail_over(struct qsim *sim)
+{
+    replication_promote(sim, qsim_chance(sim, 30) ? 0 : longest_linger_us(sim));
+    for (unsigned agent = 0; agent < sim->n_agents; agent++) {
+        if (qsim_chance(sim, 50)) {
+            network_cut(sim, agent, 0, 0);
+        }
+    }
+}
+
+bool replication_strike(struct qsim *sim, enum strike strike)
+{
+    bool looks_new = sim->nodes[0].last_moments.ceiling == 0 && !sim->cluster;
+    if (strike == STRIKE_save || strike == STRIKE_restart) {
+        replication_sync(sim);
+    } else if (strike == STRIKE_wall || looks_new || sim->now < sim->stale_until) {
+        return false;
+    } else if (strike == STRIKE_evict) {
+        node_evict(sim, 0, 0, (unsigned)rng_range(&sim->rng, 1, 7));
+    } else {
+        fail_over(sim);
+    }
+    return true;
+}
+
 void replication_fault(struct qsim *sim)
 {
     uint64_t dice = rng_below(&sim->rng, 100);
@@ -64,12 +89,7 @@ void replication_fault(struct qsim *sim)
     if (dice < 75 || sim->now < sim->stale_until) {
         replication_sync(sim);
     } else if (dice < 92) {
-        replication_promote(sim, qsim_chance(sim, 30) ? 0 : longest_linger_us(sim));
-        for (unsigned agent = 0; agent < sim->n_agents; agent++) {
-            if (qsim_chance(sim, 50)) {
-                network_cut(sim, agent, 0, 0);
-            }
-        }
+        fail_over(sim);
     } else {
         node_evict(sim, 0, 0, (unsigned)rng_range(&sim->rng, 1, 7));
     }

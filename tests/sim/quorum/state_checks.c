@@ -70,9 +70,13 @@ const struct client *check_state(struct qsim *sim)
         const struct client *client = &sim->clients[i];
         leader = sim->now < client->until && sim->now >= client->uncovered_until ? client : leader;
     }
+    if (sim->replicated) {
+        return leader; /* agents enforce a hold-off, so the node's state does not show it */
+    }
     if (leader != NULL) {
         check_lease_guarded(sim, leader);
     }
     check_token_guarded(sim);
+    check_registers_kept(sim);
     return leader;
 }

@@ -97,6 +97,9 @@ static bool strike_link(struct qsim *sim, enum strike strike, unsigned agent, un
 
 static bool apply(struct qsim *sim, enum strike strike, unsigned agent, unsigned node, int64_t us)
 {
+    if (sim->replicated && strike >= STRIKE_wall) {
+        return replication_strike(sim, strike);
+    }
     switch (strike) {
     case STRIKE_cut:
     case STRIKE_late_command:
