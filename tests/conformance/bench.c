@@ -14,6 +14,7 @@
 #define PATIENCE_US    INT64_C(20000000) /* of real time, for what other threads do */
 #define DEADLINE_MS    3000
 #define WAIT_US        1000
+#define COPY_STEP_MS   100
 #define WATCH_MS       5
 #define QUIET_ROUNDS   3 /* turns in which nothing happens before the bench is taken to be quiet */
 #define DIRECTORY_FORM "/tmp/election-conformance-XXXXXX"
@@ -166,6 +167,16 @@ static void open_store(struct bench *bench)
     open_loops(bench);
     if (store_open_driver(&bench->store, bench->row->ops, &options, &error) != EA_OK) {
         fail_msg("%s", error.text);
+    }
+    wait_until(bench, is_up, NULL);
+    /* Clusters are complete only after an operation timeout. In steps of 1 ms, that takes 80,000 round trips. */
+    for (int ms = 0; bench->servers != NULL && ms < 3 * DEADLINE_MS && !is_whole(bench, NULL);
+         ms += COPY_STEP_MS) {
+        (void)settle(bench);
+        if (!is_whole(bench, NULL)) {
+            move_time(bench, COPY_STEP_MS * US_PER_MS);
+            bench->ahead_us += COPY_STEP_MS * US_PER_MS;
+        }
     }
     wait_until(bench, is_whole, NULL);
     store_subscribe(bench->store, STORE_EVENTS | STORE_MESSAGES);

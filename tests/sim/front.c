@@ -100,6 +100,7 @@ bool front_play(const struct front *front)
             return false;
         }
         (void)printf("%" PRIu64 ": %s\n", seed, front->trace->failed);
+        (void)fflush(stdout);
     }
     bool counted = front->count == NULL || front->count(front->user) || front->seeds < front->counted_seeds;
     (void)printf("%s: %" PRIu64 " seeds, %" PRIu64 " fail\n", front->again, front->seeds, failures);

@@ -131,7 +131,7 @@ static void generate_arguments(struct script_test *test, const struct keys *keys
         c->exact = chance(test, 40);
         break;
     case QUORUM_REPAIR:
-        c->token = chance(test, 20) ? 0 : chance(test, 50) ? stored.token : new_token(test, keys);
+        c->token = stored.token != 0 && chance(test, 50) ? stored.token : new_token(test, keys);
         c->owner = any_owner(test);
         c->force = chance(test, 65);
         c->nonce = stored_nonce(test);

@@ -56,7 +56,6 @@ static const unsigned specified[QUORUM_VERB_COUNT] = {
     CASE(handover_deleted)    \
     CASE(renewal_reverted)    \
     CASE(renewal_deleted)     \
-    CASE(placeholder_written) \
     CASE(fence_without_lease) \
     CASE(eviction_reported)   \
     CASE(claims_mix_terms)    \
@@ -84,8 +83,6 @@ static void count_command(const struct flight *flight, const struct keys *before
     counts.renewal_reverted +=
         verb == QUORUM_UNDO_RENEW && !deleted && after->lease_expires_ms < before->lease_expires_ms;
     counts.renewal_deleted += verb == QUORUM_UNDO_RENEW && deleted;
-    counts.placeholder_written +=
-        verb == QUORUM_REPAIR && flight->copy.token == 0 && after->lease != before->lease;
     counts.fence_without_lease +=
         verb == QUORUM_RESIGN && before->lease == NOBODY && after->fence > before->fence;
     counts.eviction_reported += flight->reply.evicted;

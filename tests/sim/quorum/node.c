@@ -369,15 +369,7 @@ static void run_repair(struct call *call)
     bool very_nonce = c->force && c->nonce != 0 && quorum_marker_matches(marker, hello->run_id, c->nonce);
     /* The floor speaks for what the node has forgotten; the nodes that the leader counted speak against it. */
     uint64_t f = c->force && mutation != MUTATION_FLOOR_STOPS_REPAIR ? call->keys->fence : call->f;
-    if (c->token == 0) {
-        call->r->result = !very_nonce                          ? QUORUM_RECOVERING
-                          : own || call->keys->lease == NOBODY ? QUORUM_OK
-                                                               : QUORUM_OTHER;
-        if (very_nonce && call->keys->lease == NOBODY) {
-            call->keys->lease = call->flight->candidate;
-            call->keys->lease_expires_ms = call->now_ms + c->term_ms;
-        }
-    } else if (f > c->token && mutation != MUTATION_REPAIR_ABOVE_FENCE) {
+    if (f > c->token && mutation != MUTATION_REPAIR_ABOVE_FENCE) {
         call->r->result = QUORUM_LOW;
         call->r->fence = call->f;
     } else if (call->keys->lease != NOBODY && !same && !replaceable) {

@@ -79,17 +79,24 @@ bool registers_copy(struct qsim *sim, unsigned agent, unsigned node, const struc
         }
         NOTE(sim, "agent %u copies data to node %u from nodes %#x", agent, node, request->sources);
         copy->nonce = request->nonce;
+        copy->sources = request->sources;
         copy->has_evicted = request->has_evicted;
     }
     if (sim->copies_stall || sim->now < copy->ends_at || !is_connected(sim, agent, node)) {
         return false;
     }
+    /*
+     * There are two documented exceptions. A majority that recovers together rejoins without the data of an
+     * unreachable node, and a server that has evicted keys gets no options back.
+     */
+    bool misses_node = (sim->registers.majority_loss >> node & 1) != 0 &&
+                       (unsigned)__builtin_popcount(copy->sources) < sim->n_nodes - 1;
     for (unsigned kind = 0; kind < REGISTER_COUNT; kind++) {
-        if (kind == REGISTER_OPTIONS && copy->has_evicted) {
-            /* The documented exception: a server that has evicted keys gets no options back. */
-            sim->registers.lacks_options |= sim->nodes[node].memory.registers[kind] < copy->versions[kind];
-        } else {
-            keep_newer(&sim->nodes[node].memory.registers[kind], copy->versions[kind]);
+        uint64_t *stored = &sim->nodes[node].memory.registers[kind];
+        bool is_skipped = kind == REGISTER_OPTIONS && copy->has_evicted;
+        keep_newer(stored, is_skipped ? 0 : copy->versions[kind]);
+        if ((misses_node || is_skipped) && *stored < sim->registers.acknowledged[kind]) {
+            sim->registers.acknowledged[kind] = 0;
         }
     }
     return true;
@@ -100,13 +107,20 @@ bool registers_copy(struct qsim *sim, unsigned agent, unsigned node, const struc
 /* No majority of ready nodes lacks an acknowledged write. */
 void check_registers_kept(struct qsim *sim)
 {
+    uint32_t recovering = 0;
+    for (unsigned node = 0; node < sim->n_nodes; node++) {
+        recovering |= swarm_admitted(sim, node) ? 0 : UINT32_C(1) << node;
+    }
+    bool is_majority = (unsigned)__builtin_popcount(recovering) >= sim->majority;
+    sim->registers.majority_loss = is_majority ? recovering : sim->registers.majority_loss & recovering;
     for (unsigned kind = 0; kind < REGISTER_COUNT; kind++) {
         uint64_t version = sim->registers.acknowledged[kind];
         unsigned lacking = 0;
         for (unsigned node = 0; node < sim->n_nodes; node++) {
-            lacking += sim->nodes[node].memory.registers[kind] < version && swarm_admitted(sim, node) ? 1 : 0;
+            lacking +=
+                sim->nodes[node].memory.registers[kind] < version && (recovering >> node & 1) == 0 ? 1 : 0;
         }
-        if (lacking >= sim->majority && !(kind == REGISTER_OPTIONS && sim->registers.lacks_options)) {
+        if (lacking >= sim->majority) {
             trace_fail(sim->trace, "check_registers_kept", "%u nodes lack %s %" PRIu64, lacking,
                        register_names[kind], version);
         }

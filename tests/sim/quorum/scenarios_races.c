@@ -1,7 +1,7 @@
 /* Scenario 30: a lease is released or resigned while another request for it is in progress. */
 #include "stage.h"
 
-/* The replies to a claim are lost, and the campaign adopts it after another agent has delivered it (I29). */
+/* The replies to a claim are lost, and the campaign adopts it after another agent has delivered it (I10). */
 void s30_adopted_claim_is_not_released(struct stage *stage)
 {
     struct qsim *sim = stage->sim;
@@ -74,7 +74,7 @@ static void expect_no_committed_lease(struct stage *stage)
     }
 }
 
-/* The renewal finds the lease resigned on node 0, committed on node 1 and reserved on node 2 (I30). */
+/* The renewal finds the lease resigned on node 0, committed on node 1 and reserved on node 2 (I18). */
 void s30_renewal_beside_a_resignation(struct stage *stage)
 {
     uint64_t token = elect_with_late_claim(stage);
@@ -112,7 +112,7 @@ void s30_handover_beside_a_resignation(struct stage *stage)
     expect_no_committed_lease(stage);
 }
 
-/* A slot migration shifts the expiries of the lease keys, in a deployment without foreign agents (I30). */
+/* A slot migration shifts the expiries of the lease keys, in a deployment without foreign agents (I18). */
 void s30_renewal_keeps_a_separated_token(struct stage *stage)
 {
     struct qsim *sim = stage->sim;

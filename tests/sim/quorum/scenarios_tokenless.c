@@ -1,5 +1,5 @@
 /*
- * Scenario 27: a valid lease has no token in common on its nodes. Placeholders, evictions, foreign renewals and
+ * Scenario 27: a valid lease has no token in common on its nodes. Evictions, foreign renewals and
  * failed campaigns leave such states.
  */
 #include "base/mem.h"
@@ -15,13 +15,10 @@ static const struct tokenless_case {
     enum memory_fate fate;
     bool waits; /* the node rejoins only when the lease has expired */
 } cases[] = {
-    {{TOKEN, HIGHER_TOKEN, ABSENT}, MEMORY_KEPT, true},
-    {{HIGHER_TOKEN, TOKEN, ABSENT}, MEMORY_KEPT, true},
-    {{TOKEN, NO_TOKEN, ABSENT}, MEMORY_KEPT, true},
-    {{TOKEN, HIGHER_TOKEN, ABSENT}, MEMORY_EMPTY, false},
-    {{TOKEN, TOKEN, ABSENT}, MEMORY_KEPT, false},
-    {{HIGHER_TOKEN, TOKEN, TOKEN}, MEMORY_KEPT, false},
-    {{NO_TOKEN, NO_TOKEN, NO_TOKEN}, MEMORY_EMPTY, false},
+    {{TOKEN, HIGHER_TOKEN, ABSENT}, MEMORY_KEPT, true}, {{HIGHER_TOKEN, TOKEN, ABSENT}, MEMORY_KEPT, true},
+    {{TOKEN, NO_TOKEN, ABSENT}, MEMORY_KEPT, true},     {{TOKEN, HIGHER_TOKEN, ABSENT}, MEMORY_EMPTY, true},
+    {{TOKEN, TOKEN, ABSENT}, MEMORY_KEPT, true},        {{HIGHER_TOKEN, TOKEN, TOKEN}, MEMORY_KEPT, true},
+    {{ABSENT, TOKEN, TOKEN}, MEMORY_KEPT, false},       {{NO_TOKEN, NO_TOKEN, NO_TOKEN}, MEMORY_EMPTY, false},
 };
 
 _Static_assert(ARRAY_LENGTH(cases) == TOKENLESS_VARIANTS, "one variant per case");

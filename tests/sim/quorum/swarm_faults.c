@@ -143,8 +143,13 @@ void swarm_aim(struct qsim *sim, struct flight *flight)
 {
     struct swarm *swarm = &sim->swarm;
     struct conn *conn = flight->conn;
+    enum quorum_verb verb = flight->copy.verb;
+    bool may_end_lease = verb == QUORUM_RESIGN || verb == QUORUM_HANDOVER || verb == QUORUM_UNDO;
+    if (swarm->on && may_end_lease && node_tenure(sim, conn->node, 0) != NULL && qsim_chance(sim, 50)) {
+        sim->nodes[conn->node].snapshot = sim->nodes[conn->node].memory; /* the most misleading one */
+    }
     if (!swarm->on || sim->calm || flight->aimed_at || conn->broken ||
-        rng_below(&sim->rng, 1000) >= swarm->aim_permille[flight->copy.verb]) {
+        rng_below(&sim->rng, 1000) >= swarm->aim_permille[verb]) {
         return;
     }
     flight->aimed_at = true;

@@ -46,11 +46,7 @@ struct attempt_slot {
      */
     bool had_earlier_lease;
     bool is_reserved; /* a SET of this attempt is known to have written the lease */
-    /*
-     * True if the lease was sent to this node to repair a missing copy. restore.c clears the flag if the
-     * repair fails.
-     */
-    bool repair_sent;
+    bool repair_sent; /* the lease was sent to this node to repair a missing copy */
     bool repair_accepted;
     bool released; /* a resignation has deleted the lease on this node */
     enum quorum_result result;
@@ -236,7 +232,7 @@ struct attempt {
      * higher token (I7).
      */
     uint64_t resigned_token;
-    uint64_t expected_token; /* the token that a renewal, resignation or restore expects to find, or 0 */
+    uint64_t expected_token; /* the token that a renewal or resignation expects to find, or 0 */
     /*
      * The fencing token that this attempt writes. claim.owner is the attempt's operation ID, which the nodes
      * store with the lease.
@@ -361,4 +357,11 @@ static inline bool attempt_tried(const struct attempt *a, uint64_t token)
 static inline bool slot_is_current(const struct attempt *a, const struct attempt_slot *s)
 {
     return s->has_reply && s->round == a->round;
+}
+
+/* Returns true if the node has executed the current round's command. */
+static inline bool slot_has_result(const struct attempt *a, const struct attempt_slot *s)
+{
+    return slot_is_current(a, s) && s->result != QUORUM_FAILED && s->result != QUORUM_DROPPED &&
+           s->result != QUORUM_LOST;
 }

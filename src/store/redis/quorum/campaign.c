@@ -348,7 +348,7 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
      * resignation is unsafe in three cases:
      *  - Another request shares the lease.
      *  - The candidate may already have been leading through a third-party agent.
-     *  - This attempt adopted its own earlier claim, which another agent may have delivered in between (I29).
+     *  - This attempt adopted its own earlier claim, which another agent may have delivered in between (I10).
      *
      * In these cases, return a version that matches no lease, so that the resignation has no effect.
      */

@@ -35,8 +35,10 @@ struct quorum;
     FAULT(adopt_old_data)      /* bug: a campaign adopts a lease from recovering nodes */            \
     FAULT(renew_old_data)      /* bug: a renewal takes any token from recovering nodes */            \
     FAULT(trust_old_fence)     /* bug: the fence of a recovering node proves that a lease ended */   \
-    FAULT(remove_unverified)   /* bug: a restore removes a lease although no other is active */      \
-    FAULT(trust_placeholder)   /* bug: a node rejoins with a placeholder instead of waiting */       \
+    FAULT(remove_unverified)   /* bug: a restore removes a lease that may be active */               \
+    FAULT(rejoin_unverified)   /* bug: a node rejoins although a lease is unverified */              \
+    FAULT(read_old_data)       /* bug: recovering nodes confirm a leader like ready ones */          \
+    FAULT(copy_from_too_few)   /* bug: checkpoints are copied without a recovery quorum */           \
     FAULT(new_term_waits)      /* bug: a new term waits for the running verification */              \
     FAULT(renewal_claims)      /* bug: a renewal gives an uncommitted node a new token */            \
     FAULT(uncommitted_absent)  /* bug: a resignation takes its uncommitted lease for none */         \

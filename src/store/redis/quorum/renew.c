@@ -74,7 +74,7 @@ struct renew_counts {
 static bool is_refillable(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
     bool ready = !s->was_recovering || q->faults.count_recovering;
-    bool keeps_token = a->request->token != 0 && !q->faults.renewal_claims; /* I30 */
+    bool keeps_token = a->request->token != 0 && !q->faults.renewal_claims; /* I18 */
     bool lacks_token = s->result == QUORUM_MISSING || (s->result == QUORUM_UNCOMMITTED && keeps_token);
     return slot_is_current(a, s) && lacks_token && ready && s->refill == REFILL_NONE &&
            (s->fence <= a->expected_token || q->faults.refill_unchecked);
@@ -162,7 +162,7 @@ static bool client_token_is_current(const struct quorum *q, const struct attempt
 
 /*
  * Returns true if the renewal may give the lease a new token. A concurrent resignation of the old token would
- * miss the new one, so the client's token is replaced only if a third-party agent can have removed it (I30).
+ * miss the new one, so the client's token is replaced only if a third-party agent can have removed it (I18).
  */
 static bool may_replace_token(const struct quorum *q, const struct attempt *a,
                               const struct renew_counts *counts)
@@ -245,7 +245,8 @@ static bool held_by_other(struct quorum *q, struct attempt *a, const struct atte
     }
     unsigned tokens = 0;
     (void)attempt_count_same_name(q, a, latest, &tokens);
-    if (tokens < q->majority || is_superseded(q, a, latest->seen.token)) {
+    if (tokens < q->majority || !leader_is_verified(q, a, latest->seen.token) ||
+        is_superseded(q, a, latest->seen.token)) {
         return false;
     }
     uint64_t token = 0;

@@ -114,19 +114,19 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
 }
 
 /*
- * Returns true if a recovering node counts for `token`, although its data may be old (I4). Either the client
- * has confirmed that token, or every node has replied and none holds a later one.
+ * Returns true if a recovering node counts for `token`, although its data may be old (I4). No node may show a
+ * later token. Only a client that has sent this token can do without a node that is unreachable or has lost it.
  */
 static bool is_corroborated(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
     bool is_latest = true;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        bool has_result =
-            s->result != QUORUM_FAILED && s->result != QUORUM_DROPPED && s->result != QUORUM_LOST;
-        is_latest = is_latest && slot_is_current(a, s) && has_result && s->seen.token <= token;
+        is_latest &= slot_has_result(a, s) && s->result != QUORUM_RECOVERING
+                         ? s->seen.token == token || max_u64(s->seen.token, s->fence) <= token
+                         : !s->in_flight && token == a->request->token;
     }
-    return token == a->request->token || is_latest || q->faults.renew_old_data || q->faults.adopt_old_data;
+    return is_latest || q->faults.renew_old_data || q->faults.adopt_old_data;
 }
 
 static bool holds_token(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s,

@@ -3,23 +3,15 @@
  * restore never extends a lease (I16). A restore runs for each lease in known_leases.c that a usable node
  * lacks, and for every election during a resync.
  *
- * A restore reads all nodes once, and fails if too few reply. It then examines the lease with the highest
- * token. The first matching case applies:
+ * A restore reads all nodes, and the first matching case applies:
  *
- *  1. The lease cannot be on a majority, even counting the nodes that lost data or did not reply. A node that
- *     returns with old data could give it one, so it is removed from the recovering nodes if a majority of
- *     ready nodes confirms its end. Otherwise those nodes wait until it is replaced or expires (I18).
- *  2. This agent has granted or renewed a later lease, which a majority has lost. If all nodes replied and
- *     none has seen a higher token, the later lease is copied to all nodes (I19).
- *  3. A majority of nodes is ready and holds the lease. The lease is active, and is copied to every other
- *     node.
- *  4. Some node has a different token. The restore fails and is retried later.
- *  5. No node that lacks the lease has accepted a higher token or has a higher minimum token (floor). The
- *     lease could be active, so it is copied to the recovering nodes, which may have held it before.
- *  6. It is unknown whether the lease is active. The recovering nodes wait until it is renewed, replaced or
- *     expires (I17).
+ *  1. This agent remembers an unexpired grant, and no node can know a later one. It is copied (I19).
+ *  2. A majority of ready nodes, or every node, holds one grant. It is copied (I16).
+ *  3. No node holds a grant, so there is nothing to restore.
+ *  4. A majority of ready nodes has no lease and rejects the highest token. That grant has ended, and is
+ *     removed from the recovering nodes (I17).
+ *  5. The recovering nodes wait until the lease is renewed, replaced or expires (I17).
  */
-#include <assert.h>
 #include <string.h>
 
 #include "core/lease.h"
@@ -27,9 +19,13 @@
 
 #define RESTORES_MAX 256 /* restore_known_leases() starts no restore while this many are running */
 /* The number of under-replicated leases that one call of restore_known_leases() examines. */
-#define SCAN_MAX              1000
-#define RETRY_DELAY_US        1000000
-#define STALE_TIMEOUT_DIVISOR 8 /* replies are stale after redis.operation_timeout divided by this */
+#define SCAN_MAX       1000
+#define RETRY_DELAY_US 1000000
+#define REREADS_MAX    4 /* a resync rereads an election this often, in case an operation was in progress */
+
+static const char cause_unverified[] =
+    "a lease is on too few ready nodes to verify it, and must be renewed or expire";
+static const char cause_rejected[] = "the node did not accept an active lease";
 
 /*
  * One restore in progress: the internal request that drives it, and the lease holders that the nodes
@@ -38,12 +34,10 @@
 struct restore {
     struct election_request request;
     struct quorum *q;
-    struct list link;        /* in quorum->restores */
-    bool is_for_resync;      /* started by resync.c */
-    bool needs_another_pass; /* true if this restore only removed an obsolete lease, and must be repeated */
-    bool is_unsettled; /* true if a lease may be active or not, so that recovering nodes must not rejoin */
-    /* the deadline of the lease that this agent remembers for the election, if any */
-    struct mono valid_until;
+    struct list link;         /* in quorum->restores */
+    bool is_for_resync;       /* started by resync.c */
+    const char *cause;        /* why the recovering nodes must not rejoin yet, or NULL */
+    uint64_t node_generation; /* when the nodes were read */
     uint8_t holder_lengths[QUORUM_NODES_MAX];
     char holders[]; /* the lease holder's name on each node, NAME_BYTES_MAX bytes apart */
 };
@@ -72,10 +66,11 @@ static void on_restore_done(struct election_request *request)
     struct restore *restore = request->user;
     struct quorum *q = restore->q;
     bool is_for_resync = restore->is_for_resync;
-    bool succeeded = request->err == EA_OK;
+    const char *cause =
+        restore->cause == NULL && request->err != EA_OK ? resync_cause_failed : restore->cause;
     unlink_restore(q, restore);
     if (is_for_resync) {
-        resync_restore_done(q, succeeded);
+        resync_restore_done(q, q->faults.rejoin_unverified && cause == cause_unverified ? NULL : cause);
     } else {
         restore_known_leases(q);
     }
@@ -85,6 +80,9 @@ static void on_restore_done(struct election_request *request)
 
 static void restore_start(struct quorum *q, struct attempt *a)
 {
+    a->in_second_step = false;
+    a->claim = (struct quorum_claim){0};
+    restore_of(a)->node_generation = q->node_generation;
     attempt_start_round(q, a, PHASE_EXECUTE);
 }
 
@@ -99,11 +97,7 @@ static void restore_send(struct quorum *q, struct attempt *a, struct attempt_slo
 static void restore_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                            const struct quorum_reply *reply)
 {
-    if (a->request == NULL) { /* the restore has timed out, and its struct restore may be freed */
-        return;
-    }
-    if (s->cmd.verb != QUORUM_READ) {
-        s->repair_sent = s->repair_sent && reply->result == QUORUM_OK;
+    if (a->request == NULL || s->cmd.verb != QUORUM_READ) { /* after a timeout, struct restore may be freed */
         return;
     }
     bool is_valid = quorum_observe(q, reply->token) && quorum_is_in_range(reply->fence) &&
@@ -114,8 +108,9 @@ static void restore_record(struct quorum *q, struct attempt *a, struct attempt_s
     s->raw_fence = reply->raw_fence;
     s->was_recovering = s->was_recovering || reply->result == QUORUM_RECOVERING;
     s->left_ms = reply->left_ms;
+    s->repair_accepted = false;
+    s->tracked_at = q->now.mono;
     s->seen = (struct quorum_claim){0};
-    s->name_hash = s->result == QUORUM_NAME ? attempt_hash_name(q, reply->name) : 0;
     if (s->result != QUORUM_NAME || reply->token == 0) {
         return;
     }
@@ -126,23 +121,15 @@ static void restore_record(struct quorum *q, struct attempt *a, struct attempt_s
     memcpy(&restore->holders[(size_t)node * NAME_BYTES_MAX], reply->name.p, reply->name.n);
 }
 
-/* --- Deciding --- */
-
-/* Clamps a TTL to a valid term. A key that another program wrote can have any TTL. */
-static int32_t clamp_ttl_ms(int64_t ms)
-{
-    return ms < 1 ? 1 : ms > INT32_MAX ? INT32_MAX : (int32_t)ms;
-}
-
 /* A summary of the nodes' replies, with respect to one token. */
 struct restore_counts {
     unsigned replied;
-    unsigned ready;         /* nodes that replied and are not recovering */
-    unsigned ready_holding; /* ready nodes that hold the lease with this token */
-    unsigned may_hold;      /* nodes that hold that lease, may have lost it, or did not reply */
-    /* true if a node lacks that lease and reports a higher token, so a later lease could exist */
-    bool may_know_later;
-    int64_t left_ms; /* the longest remaining TTL among the nodes with the token */
+    unsigned ready;   /* nodes that replied and are not recovering */
+    unsigned holding; /* nodes that hold the lease with this token */
+    unsigned ready_holding;
+    unsigned ready_fenced; /* ready nodes that have no lease and reject the token */
+    bool may_know_later;   /* a node lacks the lease and reports a higher token */
+    int64_t left_ms;       /* the longest remaining TTL among the nodes with the token */
 };
 
 static struct restore_counts count_replies(const struct quorum *q, const struct attempt *a, uint64_t token)
@@ -150,320 +137,191 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
     struct restore_counts counts = {0};
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        bool has_result = slot_is_current(a, s) && (s->result == QUORUM_NAME || s->result == QUORUM_NONE ||
-                                                    s->result == QUORUM_RECOVERING);
-        if (!has_result) {
-            counts.may_hold++;
+        if (!slot_has_result(a, s)) {
             continue;
         }
         bool holds = token != 0 && s->seen.token == token;
         counts.replied++;
         counts.ready += s->was_recovering ? 0 : 1;
-        /*
-         * A recovering node may have lost the lease, whatever it holds now. Even a higher token proves nothing,
-         * because it can be from a snapshot of a claim that was undone later.
-         */
-        bool has_other_token = s->seen.token != 0 || s->raw_fence > token;
-        bool may_have_lost = s->was_recovering && !(has_other_token && q->faults.trust_old_fence);
-        counts.may_hold += holds || may_have_lost ? 1 : 0;
+        counts.holding += holds ? 1 : 0;
         counts.ready_holding += holds && !s->was_recovering ? 1 : 0;
+        bool is_vacant = s->was_recovering ? q->faults.trust_old_fence && !holds : s->result == QUORUM_NONE;
+        counts.ready_fenced += is_vacant && s->fence > token ? 1 : 0;
         /*
-         * If a node lacks `token` but has accepted a higher one, a later lease could exist. s->raw_fence is
-         * the highest token that the node has accepted. s->fence also includes the minimum token set by
-         * recovery (the floor), which belongs to no lease. Ignore the floor on a recovering node. Also ignore
-         * it in a single-node deployment, where the hold-off prevents a later lease.
+         * s->fence includes the floor, which can hide a later token. Ignore the floor on a recovering node,
+         * which has just received it, and on a single node, where the hold-off prevents a later lease.
          */
-        counts.may_know_later =
-            counts.may_know_later ||
-            (!holds && (s->was_recovering || q->n == 1 ? s->raw_fence : s->fence) > token);
-        if (holds && s->left_ms > counts.left_ms) {
-            counts.left_ms = s->left_ms;
+        counts.may_know_later |= !holds && (s->was_recovering || q->n == 1 ? s->raw_fence : s->fence) > token;
+        if (holds) { /* the reply may have waited for a slow node */
+            counts.left_ms =
+                max_i64(counts.left_ms, s->left_ms - mono_sub(q->now.mono, s->tracked_at) / 1000);
         }
     }
     return counts;
 }
 
-/*
- * Returns true if the node was recovering when it replied, and this agent has not seen the recovery end.
- * Another agent could have ended it meanwhile. Commands that depend on this result therefore include the
- * recovery's ID (nonce), and the node checks that the ID is still current.
- */
-static bool is_recovering(const struct quorum *q, const struct attempt_slot *s)
-{
-    const struct node *node = &q->nodes[s->cmd.node];
-    return s->was_recovering && node_state(node) == QUORUM_NODE_RECOVERING && node->marker.nonce != 0;
-}
+/* --- Writing --- */
 
-static void send_repair(struct quorum *q, struct attempt *a, struct attempt_slot *s)
+/* Sends REPAIR or UNDO for a->claim. A recovering node accepts it only during the recovery that was read. */
+static void send_write(struct quorum *q, struct attempt *a, struct attempt_slot *s, enum quorum_verb verb)
 {
     const struct node *node = &q->nodes[s->cmd.node];
-    /* Skip a node that is unusable, has not replied, or is still removing another lease. */
-    if (s->in_flight || !slot_is_current(a, s) || !node_usable(node)) {
+    HOLDS(q, I16, a->claim.token != 0);
+    if (!node_usable(node) || (verb == QUORUM_UNDO && node->marker.nonce == 0)) {
         return;
     }
-    struct quorum_command *cmd = attempt_command(a, s, QUORUM_REPAIR, a->deadline);
-    cmd->force = true;
-    cmd->nonce = node_state(node) == QUORUM_NODE_RECOVERING ? node->marker.nonce : 0;
-    HOLDS(q, I16, a->term_ms > 0);
-    /*
-     * A lease without a token only blocks other candidates. It must be written to recovering nodes only,
-     * which the nonzero nonce ensures.
-     */
-    HOLDS(q, I17, cmd->token != 0 || cmd->nonce != 0);
-    s->repair_sent = true;
-    q->repairs++;
-    attempt_send_uncounted(q, a, s);
-}
-
-static void send_removal(struct quorum *q, struct attempt *a, struct attempt_slot *s)
-{
-    struct quorum_command *cmd = attempt_command(a, s, QUORUM_UNDO, a->deadline);
-    cmd->n_tried = 1;
-    cmd->tried[0] = s->seen;
-    cmd->nonce = q->nodes[s->cmd.node].marker.nonce;
-    HOLDS(q, I18, cmd->nonce != 0 && s->seen.token != 0);
+    struct quorum_command *cmd = attempt_command(a, s, verb, a->deadline);
+    cmd->nonce = node->marker.nonce;
+    if (verb == QUORUM_UNDO) {
+        cmd->term_ms = 0; /* spares a lease without a token */
+        cmd->tried[cmd->n_tried++] = s->seen;
+    } else {
+        cmd->force = true;
+        q->repairs++;
+    }
     s->repair_sent = true;
     attempt_send_uncounted(q, a, s);
 }
 
 /*
- * Copies the lease with the token in a->claim to the nodes that lack it, without extending it (I16).
- *
- * The copy normally gets `left_ms`, the TTL that was read from the other nodes. That TTL already allows for
- * 1% of clock drift. If this agent has returned a later deadline to the leader, the copy instead lasts until
- * that deadline, plus an allowance for drift. It is then also written to nodes on which the lease would
- * expire before that deadline.
+ * Copies the grant a->claim to the recovering nodes and to those that lack it, with the TTL that was read (I16).
+ * If this agent has returned a later deadline to the leader, the copy lasts until then, plus an allowance for
+ * clock drift, and is also written to the nodes on which the lease would expire earlier.
  */
-static void copy_grant(struct quorum *q, struct attempt *a, int64_t left_ms, bool recovering_only)
+static void copy_grant(struct quorum *q, struct attempt *a, const struct known_lease *known)
 {
-    HOLDS(q, I16, a->claim.token != 0);
-    int64_t valid_us = mono_sub(restore_of(a)->valid_until, q->now.mono);
-    int64_t valid_ms = a->expected_token == a->claim.token && valid_us > 0 ? valid_us / 1000 : 0;
-    int64_t guaranteed_ms = valid_ms > 0 ? valid_ms + lease_drift_us(valid_ms) / 1000 : 1;
-    a->term_ms = clamp_ttl_ms(left_ms > guaranteed_ms ? left_ms : guaranteed_ms);
+    bool is_known = known != NULL && known->claim.token == a->claim.token;
+    int64_t valid_ms = is_known ? mono_sub(known->valid_until, q->now.mono) / 1000 : 0;
+    int64_t guaranteed_ms = is_known ? valid_ms + lease_drift_us(valid_ms) / 1000 : 1;
+    int64_t left_ms = max_i64(count_replies(q, a, a->claim.token).left_ms, guaranteed_ms);
+    a->term_ms = left_ms < INT32_MAX ? (int32_t)left_ms : INT32_MAX; /* another program can set any TTL */
     for (unsigned i = 0; i < q->n; i++) {
         struct attempt_slot *s = &a->slots[i];
         bool lacks =
             s->seen.token < a->claim.token || (s->seen.token == a->claim.token && s->left_ms < valid_ms);
-        if (is_recovering(q, s) || (!recovering_only && lacks)) {
-            send_repair(q, a, s);
+        if (slot_is_current(a, s) && (s->was_recovering || lacks)) {
+            send_write(q, a, s, QUORUM_REPAIR);
         }
     }
 }
 
-/* Completes the restore after its writes, and records which nodes still lack the lease. */
+static void remove_grant(struct quorum *q, struct attempt *a)
+{
+    for (unsigned i = 0; i < q->n; i++) {
+        struct attempt_slot *s = &a->slots[i];
+        if (slot_is_current(a, s) && s->was_recovering && s->seen.token == a->claim.token) {
+            send_write(q, a, s, QUORUM_UNDO);
+        }
+    }
+}
+
+/* --- Deciding --- */
+
+/* Sets a->claim and the candidate to the verified grant, or else to the highest one, with its newest owner. */
+static void choose_grant(struct quorum *q, struct attempt *a)
+{
+    const struct restore *restore = restore_of(a);
+    for (unsigned i = 0; i < q->n; i++) {
+        struct quorum_claim seen = a->slots[i].seen;
+        bool is_higher = seen.token > a->claim.token && !leader_is_verified(q, a, a->claim.token);
+        bool is_better = seen.token == a->claim.token ? quorum_owner_cmp(seen.owner, a->claim.owner) > 0
+                                                      : is_higher || leader_is_verified(q, a, seen.token);
+        if (slot_is_current(a, &a->slots[i]) && is_better) {
+            a->claim = seen;
+            attempt_set_candidate(
+                q, a, str_from(&restore->holders[(size_t)i * NAME_BYTES_MAX], restore->holder_lengths[i]));
+        }
+    }
+}
+
+/* Copies the grant that this agent remembers, if all nodes replied and none can know a later one (I19). */
+static bool restore_from_memory(struct quorum *q, struct attempt *a, const struct known_lease *known)
+{
+    struct restore_counts counts = count_replies(q, a, known->claim.token);
+    if (counts.replied < q->n || counts.may_know_later || a->claim.token > known->claim.token) {
+        return false;
+    }
+    if (a->claim.token != known->claim.token || quorum_owner_cmp(known->claim.owner, a->claim.owner) > 0) {
+        a->claim = known->claim;
+    }
+    attempt_set_candidate(q, a, known->names.candidate);
+    copy_grant(q, a, known);
+    return true;
+}
+
+/* Applies the cases at the top of this file. Returns why the recovering nodes must wait, or NULL. */
+static const char *decide(struct quorum *q, struct attempt *a)
+{
+    struct restore_counts counts = count_replies(q, a, 0);
+    if ((counts.replied < q->n && counts.ready < q->recovery_quorum) ||
+        restore_of(a)->node_generation != q->node_generation) {
+        return resync_cause_failed; /* the replies can miss the active lease, or predate a loss of data */
+    }
+    choose_grant(q, a);
+    const struct known_lease *known = known_leases_find(q, &a->names);
+    if ((known != NULL && restore_from_memory(q, a, known)) || a->claim.token == 0) {
+        return NULL;
+    }
+    if (leader_is_verified(q, a, a->claim.token)) {
+        copy_grant(q, a, known);
+        return NULL;
+    }
+    if (count_replies(q, a, a->claim.token).ready_fenced >= q->majority || q->faults.remove_unverified) {
+        remove_grant(q, a); /* the next read shows whether anything remains */
+    }
+    return cause_unverified;
+}
+
+/* Records which nodes still lack the lease that this agent remembers, or forgets it if it has ended. */
+static void update_known_lease(struct quorum *q, const struct attempt *a, uint32_t missing_nodes)
+{
+    struct known_lease *known = known_leases_find(q, &a->names);
+    if (known == NULL || restore_of(a)->cause == resync_cause_failed) {
+        return;
+    }
+    struct restore_counts counts = count_replies(q, a, known->claim.token);
+    bool is_absent = counts.holding == 0 || counts.ready - counts.ready_holding >= q->majority;
+    if (counts.may_know_later && is_absent) {
+        known_leases_remove(q, &a->names, known->names.candidate);
+    } else if (known->claim.token == a->claim.token) {
+        known_lease_set_missing(q, known, missing_nodes);
+    }
+}
+
+/* Completes or repeats the restore after its writes. */
 static void finish(struct quorum *q, struct attempt *a)
 {
-    bool succeeded = !restore_of(a)->needs_another_pass && !restore_of(a)->is_unsettled;
+    struct restore *restore = restore_of(a);
     uint32_t missing_nodes = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        bool was_written = s->cmd.verb != QUORUM_READ && slot_is_current(a, s);
-        /*
-         * A failed write makes the restore fail only if the node is recovering. A ready node is already part
-         * of the quorum, and it is expected to reject the copy if it has seen a higher token.
-         */
-        succeeded = succeeded && (!was_written || s->repair_sent || !s->was_recovering);
-        bool holds = was_written ? s->repair_sent : s->seen.token == a->claim.token;
+        bool holds = slot_is_current(a, s) &&
+                     (s->cmd.verb == QUORUM_REPAIR ? s->repair_accepted : s->seen.token == a->claim.token);
         missing_nodes |= holds ? 0 : UINT32_C(1) << i;
-    }
-    struct known_lease *lease = known_leases_find(q, &a->names);
-    if (lease != NULL && lease->claim.token == a->claim.token) {
-        known_lease_set_missing(q, lease, missing_nodes);
-    } else if (lease != NULL && lease->claim.token < a->claim.token) {
-        /* the nodes have a newer lease, granted by another agent */
-        known_leases_remove(q, &a->names, lease->names.candidate);
-    }
-    attempt_complete(q, a, succeeded ? EA_OK : EA_UNAVAILABLE, NULL);
-}
-
-/*
- * Returns true if a majority of ready nodes holds one token, or has no lease of this holder. Nothing less proves
- * that the lease has ended, because nodes with old data or without a token can hide a valid lease's majority.
- */
-static bool has_ended(const struct quorum *q, const struct attempt *a, const struct attempt_slot *lease)
-{
-    unsigned without_holder = 0;
-    for (unsigned i = 0; i < q->n; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        if (count_replies(q, a, s->seen.token).ready_holding >= q->majority) {
-            return true;
-        }
-        bool is_reliable = slot_is_current(a, s) && !s->was_recovering &&
-                           (s->result == QUORUM_NAME || s->result == QUORUM_NONE);
-        without_holder += is_reliable && s->name_hash != lease->name_hash ? 1 : 0;
-    }
-    return without_holder >= q->majority;
-}
-
-/*
- * Handles a lease that appears to have ended. Removes it from the recovering nodes if the ready ones prove that,
- * and otherwise keeps them from rejoining (I18). On ready nodes, the lease is left to expire.
- */
-static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t token)
-{
-    for (unsigned i = 0; i < q->n; i++) {
-        struct attempt_slot *s = &a->slots[i];
-        if (!slot_is_current(a, s) || token == 0 || s->seen.token != token || !is_recovering(q, s) ||
-            s->in_flight) {
-            continue;
-        }
-        if (!has_ended(q, a, s) && !q->faults.remove_unverified) {
-            restore_of(a)->is_unsettled = true;
-        } else {
-            send_removal(q, a, s);
-            restore_of(a)->needs_another_pass = true;
+        /* A ready node may reject the copy, because it is already part of the quorum. */
+        if (restore->cause == NULL && s->was_recovering && !(holds && slot_has_result(a, s))) {
+            restore->cause = slot_has_result(a, s) ? cause_rejected : resync_cause_failed;
         }
     }
-}
-
-/*
- * Sets a->claim to the highest token that could be stored on a majority of nodes, or to zero if there is
- * none. A lease with a higher token is passed to remove_from_recovering().
- */
-static void choose_grant(struct quorum *q, struct attempt *a)
-{
-    uint64_t below = HLC_LIMIT;
-    do {
-        unsigned holder = 0;
-        a->claim = (struct quorum_claim){0};
-        for (unsigned i = 0; i < q->n; i++) {
-            struct quorum_claim seen = a->slots[i].seen;
-            bool same = seen.token == a->claim.token && quorum_owner_cmp(seen.owner, a->claim.owner) > 0;
-            if (slot_is_current(a, &a->slots[i]) && seen.token < below &&
-                (seen.token > a->claim.token || same)) {
-                a->claim = seen;
-                holder = i;
-            }
-        }
-        if (a->claim.token == 0) {
-            return;
-        }
-        const struct restore *restore = restore_of(a);
-        attempt_set_candidate(
-            q, a,
-            str_from(&restore->holders[(size_t)holder * NAME_BYTES_MAX], restore->holder_lengths[holder]));
-        if (count_replies(q, a, a->claim.token).may_hold >= q->majority) {
-            return;
-        }
-        below = a->claim.token;
-        remove_from_recovering(q, a, below);
-        /*
-         * Stop as soon as remove_from_recovering() has sent a command. The command refers to
-         * a->names.candidate, and another iteration would overwrite that name.
-         */
-    } while (!restore_of(a)->needs_another_pass);
-}
-
-/*
- * Tries to restore the lease from this agent's own record (known_leases.c). Called when the nodes hold no
- * lease that could be active, or only one that is older than the recorded lease. The recorded lease is
- * restored only if all nodes replied and none has seen a higher token (I19).
- */
-static void evaluate_known_lease(struct quorum *q, struct attempt *a)
-{
-    struct restore_counts counts = count_replies(q, a, a->expected_token);
-    const struct known_lease *lease = known_leases_find(q, &a->names);
-    if (lease != NULL && lease->claim.token == a->expected_token && counts.replied == q->n &&
-        !counts.may_know_later) {
-        a->claim = lease->claim;
-        HOLDS(q, I19, mono_before(q->now.mono, lease->valid_until) && counts.ready_holding < q->majority);
-        attempt_set_candidate(q, a, lease->names.candidate);
-        copy_grant(q, a, 0, false);
-        return;
-    }
-    /*
-     * If a node has seen a higher token, the lease that this agent recorded has ended. Any older lease on the
-     * nodes has ended too.
-     */
-    if (a->expected_token != 0 && counts.replied >= q->majority && counts.may_know_later) {
-        known_leases_remove(q, &a->names, (struct str){NULL, 0});
-        remove_from_recovering(q, a, a->claim.token);
-    }
-}
-
-/*
- * Called when the replies do not show whether a lease is active, so the recovering nodes must wait (I17).
- * Third-party agents do not wait, and are blocked by a placeholder with the same holder and TTL but no token.
- * A placeholder cannot replace the wait, because it looks like a campaign's reservation and can be undone.
- */
-static void write_placeholder(struct quorum *q, struct attempt *a, int64_t left_ms)
-{
-    uint64_t token = a->claim.token;
-    restore_of(a)->is_unsettled |= !q->faults.trust_placeholder;
-    a->term_ms = clamp_ttl_ms(left_ms);
-    a->claim.token = 0;
-    for (unsigned i = 0; i < q->n; i++) {
-        struct attempt_slot *s = &a->slots[i];
-        if (is_recovering(q, s) && s->seen.token != token) {
-            send_repair(q, a, s);
-        }
-    }
-    a->claim.token = token;
-}
-
-/*
- * Returns true if some node stores a token other than a->claim.token. If neither token is on a majority,
- * either could belong to an unfinished campaign. Copying such a token could elect a second leader. A token
- * that this agent has seen on a majority does not conflict with lower ones.
- */
-static bool has_conflicting_grant(const struct quorum *q, const struct attempt *a)
-{
-    for (unsigned i = 0; i < q->n; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        bool is_earlier = a->claim.token == a->expected_token && s->seen.token < a->claim.token;
-        if (slot_is_current(a, s) && s->seen.token != 0 && s->seen.token != a->claim.token && !is_earlier) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/*
- * Decides which lease to copy to which nodes, once all have replied. The top of this file explains each case.
- */
-static void decide(struct quorum *q, struct attempt *a)
-{
-    if (mono_sub(q->now.mono, a->sent_at) > q->options.operation_timeout_ms * 1000 / STALE_TIMEOUT_DIVISOR) {
-        /* A node stalled, so the other replies may be outdated. Fail, and retry later. */
-        attempt_complete(q, a, EA_UNAVAILABLE, NULL);
-        return;
-    }
-    struct restore_counts counts = count_replies(q, a, 0);
-    if (counts.replied < q->n && counts.ready < q->recovery_quorum) {
-        /* The active lease could be on a node that has not replied. */
-        attempt_complete(q, a, EA_UNAVAILABLE, NULL);
-        return;
-    }
-    choose_grant(q, a);
-    counts = count_replies(q, a, a->claim.token);
-    if (restore_of(a)->needs_another_pass) {
-        return;
-    }
-    if (a->claim.token == 0 || a->claim.token < a->expected_token) {
-        evaluate_known_lease(q, a);
-    } else if (counts.ready_holding >= q->majority) {
-        copy_grant(q, a, counts.left_ms, false);
-    } else if (has_conflicting_grant(q, a)) {
-        attempt_complete(q, a, EA_UNAVAILABLE, NULL); /* the replies are inconclusive, so retry later */
-    } else if (!counts.may_know_later) {
-        copy_grant(q, a, counts.left_ms, true);
+    update_known_lease(q, a, missing_nodes);
+    if (restore->cause != NULL && restore->is_for_resync && a->rereads < REREADS_MAX) {
+        attempt_retry_soon(q, a);
     } else {
-        write_placeholder(q, a, counts.left_ms);
+        attempt_complete(q, a, EA_OK, NULL);
     }
 }
 
 static void restore_evaluate(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
                              const struct quorum_reply *reply)
 {
-    if (attempt_pending(q, a) > 0) {
+    if (attempt_phase(a) != PHASE_EXECUTE || attempt_pending(q, a) > 0) {
         return;
     }
     if (!a->in_second_step) {
         a->in_second_step = true;
-        decide(q, a);
+        restore_of(a)->cause = decide(q, a);
     }
-    if (a->request != NULL && attempt_pending(q, a) == 0) {
+    if (attempt_pending(q, a) == 0) {
         finish(q, a);
     }
 }
@@ -486,19 +344,20 @@ const struct attempt_ops restore_ops = {
 
 /* --- Starting a restore --- */
 
-static struct attempt *new_restore(struct quorum *q, struct str kind, struct str election)
+void restore_election(struct quorum *q, struct str kind, struct str election, bool is_for_resync)
 {
     /* Reserve space in the attempt for the leader's name, which is not known yet. */
-    static const char placeholder[NAME_BYTES_MAX];
+    static const char no_name[NAME_BYTES_MAX];
     struct restore *restore = mem_zalloc(sizeof(*restore) + q->n * (size_t)NAME_BYTES_MAX);
     restore->q = q;
+    restore->is_for_resync = is_for_resync;
     list_insert(&q->restores, &restore->link);
     q->n_restores++;
     restore->request = (struct election_request){
         .op = OP_INFO,
         .kind = kind,
         .election = election,
-        .candidate = {placeholder, sizeof(placeholder)},
+        .candidate = {no_name, sizeof(no_name)},
         .start = q->now.mono,
         .deadline = mono_add_ms(q->now.mono, q->options.operation_timeout_ms),
         .done = on_restore_done,
@@ -506,26 +365,8 @@ static struct attempt *new_restore(struct quorum *q, struct str kind, struct str
     };
     struct attempt *a = attempt_new(q, &restore->request, &restore_ops);
     a->names.candidate.n = 0;
-    return a;
-}
-
-/* Starts a restore attempt. `lease` is the lease that this agent remembers for the election, or NULL. */
-static void start_restore(struct quorum *q, struct attempt *a, const struct known_lease *lease)
-{
-    if (lease != NULL) {
-        a->expected_token = lease->claim.token;
-        restore_of(a)->valid_until = lease->valid_until;
-        attempt_set_candidate(q, a, lease->names.candidate);
-    }
     a->ops->start(q, a);
     attempt_release_if_done(q, a);
-}
-
-void restore_for_resync(struct quorum *q, struct str kind, struct str election)
-{
-    struct attempt *a = new_restore(q, kind, election);
-    restore_of(a)->is_for_resync = true;
-    start_restore(q, a, known_leases_find(q, &a->names));
 }
 
 void restore_known_leases(struct quorum *q)
@@ -545,6 +386,6 @@ void restore_known_leases(struct quorum *q)
         }
         lease->restore_at = mono_add_us(q->now.mono, RETRY_DELAY_US);
         lease->node_generation = q->node_generation;
-        start_restore(q, new_restore(q, lease->names.kind, lease->names.election), lease);
+        restore_election(q, lease->names.kind, lease->names.election, false);
     }
 }

@@ -16,6 +16,8 @@
 #define RETRY_MIN_US 500000 /* the range of the random delay before a failed resync starts over */
 #define RETRY_MAX_US 1500000
 
+const char resync_cause_failed[] = "a node failed or timed out while active leases were being restored";
+
 /*
  * Returns true if the scan for this node can start. The scan waits for one operation timeout after the
  * recovery began. During that time, an operation could still win a lease with a reply from before the data
@@ -71,15 +73,15 @@ static void finish(struct quorum *q)
     struct resync *resync = &q->resync;
     resync->is_active = false;
     resync_fini(q);
-    if (resync->failed) {
+    if (resync->cause != NULL) {
         resync->retry_at = mono_add_us(q->now.mono, rng_range(&q->rng, RETRY_MIN_US, RETRY_MAX_US));
-        return;
     }
     for (unsigned i = 0; i < q->n; i++) {
         struct node *node = &q->nodes[i];
-        node->is_resynced =
-            node->is_resynced || (node_state(node) == QUORUM_NODE_RECOVERING && node->resync_nonce != 0 &&
-                                  node->resync_nonce == node->marker.nonce);
+        if (node_state(node) == QUORUM_NODE_RECOVERING && node->resync_nonce == node->marker.nonce) {
+            node->is_resynced = resync->cause == NULL;
+            node->wait_cause = resync->cause;
+        }
     }
 }
 
@@ -95,7 +97,7 @@ static void scan_next_page(struct quorum *q)
             resync->node++;
         } while (resync->node < q->n && !node_usable(&q->nodes[resync->node]));
     }
-    if (resync->node >= q->n || resync->failed) {
+    if (resync->node >= q->n || resync->cause != NULL) {
         finish(q);
         return;
     }
@@ -109,7 +111,6 @@ void resync_handle_page(struct quorum *q, const struct quorum_reply *reply)
     if (!resync->is_active) {
         return;
     }
-    resync->failed = resync->failed || reply->result != QUORUM_OK;
     resync->cursor = reply->result == QUORUM_OK ? reply->cursor : 0;
     /*
      * Count this function as one pending restore. Otherwise n_pending could reach 0, which requests the next
@@ -119,16 +120,16 @@ void resync_handle_page(struct quorum *q, const struct quorum_reply *reply)
     for (size_t i = 0; reply->result == QUORUM_OK && i < reply->n_elections; i++) {
         if (mark_seen(q, &reply->elections[i])) {
             resync->n_pending++;
-            restore_for_resync(q, reply->elections[i].kind, reply->elections[i].election);
+            restore_election(q, reply->elections[i].kind, reply->elections[i].election, true);
         }
     }
-    resync_restore_done(q, true);
+    resync_restore_done(q, reply->result == QUORUM_OK ? NULL : resync_cause_failed);
 }
 
-void resync_restore_done(struct quorum *q, bool succeeded)
+void resync_restore_done(struct quorum *q, const char *cause)
 {
     struct resync *resync = &q->resync;
-    resync->failed = resync->failed || !succeeded;
+    resync->cause = resync->cause != NULL ? resync->cause : cause;
     if (--resync->n_pending == 0) {
         scan_next_page(q);
     }
@@ -137,7 +138,7 @@ void resync_restore_done(struct quorum *q, bool succeeded)
 void resync_abort(struct quorum *q, const struct node *node)
 {
     struct resync *resync = &q->resync;
-    resync->failed = true;
+    resync->cause = resync_cause_failed;
     if (resync->is_active && resync->scan_is_due && resync->node == node->index) {
         resync->scan_is_due = false;
         finish(q);

@@ -1,16 +1,10 @@
--- ARGV: marker, candidate, token or 0, owner, force, nonce of the recovering marker that was seen or 0, px
+-- ARGV: marker, candidate, token, owner, force, nonce of the recovering marker that was seen or 0, px
 local node = load_node()
 local e = load(node, 2)
 local candidate, token, owner, force = ARGV[2], tonumber(ARGV[3]), ARGV[4], ARGV[5] == '1'
 local seen = force and ARGV[6] ~= '0' and is_under(node.marker, ARGV[6])
 local ends = now_ms() + tonumber(ARGV[7])
 local own = e.lease == candidate
-if token == 0 then -- only keeps others out
-  if seen and not e.lease then
-    call('SET', e.lease_key, candidate, 'PXAT', text(ends))
-  end
-  return {not seen and 'amnesiac' or (own or not e.lease) and 'ok' or 'other'}
-end
 -- What was copied to a node that recovered says nothing against the tenure of a leader that counted the others.
 if (force and e.fence_alone or e.fence) > token then
   return {'low', e.fence}
