@@ -11,7 +11,7 @@ import pytest
 BUILD = pathlib.Path(os.environ.get("EA_TEST_BUILD", pathlib.Path(__file__).resolve().parents[1] / "build"))
 MODULES = {"google", "google.protobuf", "grpc", "psycopg2", "requests", "yaml"}
 PROGRAMS = {"curl", "g++", "git", "haproxy", "initdb", "nginx", "node", "openssl", "pgbouncer", "pgrep", "postgres", "ps", "psql",
-            "redis-cli", "redis-server", "systemd-analyze", "/usr/bin/grpc_python_plugin"}
+            "redis-cli", "redis-server", "spin", "systemd-analyze", "/usr/bin/grpc_python_plugin"}
 LINKED_WITH_LIBELECTION = ("crowd_member", "election_", "example-", "library_worker")
 
 
