@@ -58,8 +58,7 @@ def test_a_request_is_routed_to_the_worker_that_owns_its_key(bare_rig):
 
 
 def test_the_commands_change_the_delay_and_pause_a_shard(bare_rig):
-    def run(text):
-        line, = (line for line in (sdk.ROOT / "docs/guides/shards.md").read_text().splitlines() if line.startswith(("for ", "electctl ")) and text in line)
+    def run(line):
         sdk.execute("bash", "-ec", line, cwd=bare_rig.directory, PATH=f"{BUILD}:{os.environ['PATH']}", ELECTCTL_HOST=bare_rig.agent.grpc_target)
 
     def owner():
@@ -67,11 +66,11 @@ def test_the_commands_change_the_delay_and_pause_a_shard(bare_rig):
 
     spawn(bare_rig, block("worker.py").replace("metadata=", "term=6, metadata="))
     wait_for(owner, "an owner")
-    run("elect options")
+    run(re.search(r"^for .* elect options .*", (sdk.ROOT / "docs/guides/shards.md").read_text(), re.M)[0])
     assert bare_rig.agent.json("POST", "/election/default/orders.3-of-64", {"candidate": "probe", "term": 1000})[1]["fail_back_delay"] == 2000
-    run("elect handover")
+    run("electctl elect handover orders.3-of-64 parked 1h --drain 10s")
     assert owner() == "parked" and bare_rig.agent.json("GET", "/election/default/orders.3-of-64")[1]["expires_in"] > 1800000
-    run("elect resign")
+    run("electctl elect resign orders.3-of-64 parked")
     wait_for(lambda: owner() not in (None, "parked"), "the shard to resume")
 
 
