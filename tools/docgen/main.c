@@ -92,6 +92,22 @@ static void configuration_row(const struct config_row *row, struct buf *out)
     buf_fini(&words);
 }
 
+/* A group's text also appears in the man page, so it refers to the manual by path. Markdown gets a link. */
+static void configuration_group(const struct config_group *group, struct buf *out)
+{
+    buf_format(out, "\n## %s\n\n", group->title);
+    const char *text = group->text;
+    const char *path = strstr(text, "docs/");
+    const char *suffix = path != NULL ? strstr(path, ".md") : NULL;
+    if (suffix != NULL) {
+        const char *page = path + strlen("docs/");
+        int n = (int)(suffix - page);
+        buf_format(out, "%.*s[%.*s.md](../%.*s.md)", (int)(path - text), text, n, page, n, page);
+        text = suffix + strlen(".md");
+    }
+    buf_format(out, "%s\n\n", text);
+}
+
 static enum err write_configuration(struct buf *out)
 {
     gen_docs_notice(out, "Configuration", "src/config/config.def");
@@ -100,7 +116,7 @@ static enum err write_configuration(struct buf *out)
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
         if (config_group_of(&config_rows[i]) != group) {
             group = config_group_of(&config_rows[i]);
-            buf_format(out, "\n## %s\n\n%s\n\n", group->title, group->text);
+            configuration_group(group, out);
         }
         configuration_row(&config_rows[i], out);
     }
