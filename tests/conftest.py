@@ -169,10 +169,22 @@ def pytest_runtest_logstart() -> None:
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport():
+def pytest_fixture_setup(fixturedef, request):
+    """Records the programs of a shared fixture, which keep running during tests that do not use it."""
+    programs = sys.modules.get("harness.program")
+    before = set(programs.logs) if programs else set()
+    yield
+    if programs and request.scope != "function":
+        for output in set(programs.logs) - before:
+            programs.fixture_of.setdefault(output, fixturedef.argname)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
     report = (yield).get_result()
     if report.failed and (programs := sys.modules.get("harness.program")):
-        report.sections.extend(programs.log_tails())
+        # Unlike the item, its request also lists the results of getfixturevalue(). Any shared fixture can fail in a test's teardown.
+        report.sections.extend(programs.log_tails(None if report.when == "teardown" else item._request.fixturenames))
 
 
 def pytest_terminal_summary(terminalreporter, config) -> None:

@@ -39,13 +39,21 @@ def reusable():
     for program in programs:
         program.kill()
 
-def test_earlier(database, reusable):
+@pytest.fixture(scope="module")
+def unused():
+    program = Program().run("sh", "-c", "echo unrelated; exec sleep 600")
+    program.wait_for(lambda: program.log, "the output")
+    yield
+    program.kill()
+
+def test_earlier(database, reusable, unused):
     Program().run("echo", "unrelated").ended()
     for program in reusable:
         set_idle(program.process)
 
 @pytest.mark.parametrize("name", ["it's a@b::c", "other"])
-def test_it(database, reusable, request, tmp_path, name):
+def test_it(reusable, request, tmp_path, name):
+    request.getfixturevalue("database")
     if name != "other":
         agent = Agent(tmp_path / "agent").start()
         for server in agent, Server(tmp_path / "redis").start(), Proxy("nginx", tmp_path / "proxy", agent):

@@ -23,6 +23,7 @@ SANITIZER = re.compile(r"(AddressSanitizer|LeakSanitizer|ThreadSanitizer|Undefin
 monitored = {}  # by Popen object; see monitor()
 logs = {}  # the process and its name, by the function that returns its output; see keep_log()
 idle = set()  # processes that are kept for reuse by a later test; see set_idle()
+fixture_of = {}  # by the keys of `logs`, the name of the shared fixture that started the program
 EXITED_LOGS_MAX = 20
 LOG_TAIL_LINES = 30
 
@@ -77,11 +78,15 @@ def forget_earlier_tests() -> None:
         if process.poll() is not None or process in idle:
             logs.pop(output, None)
     idle.clear()
+    for output in fixture_of.keys() - logs.keys():
+        del fixture_of[output]
 
 
-def log_tails() -> Iterator[tuple[str, str]]:
-    """Yields a title and the last lines for each program."""
+def log_tails(fixtures: list[str] | None = None) -> Iterator[tuple[str, str]]:
+    """Yields a title and the last lines for each program. With `fixtures`, omits the programs of all other shared fixtures."""
     for output, (process, name) in logs.copy().items():
+        if fixtures is not None and output in fixture_of and fixture_of[output] not in fixtures:
+            continue
         state = "running" if process.poll() is None else f"exit status {process.returncode}"
         try:
             lines = output().splitlines()[-LOG_TAIL_LINES:]
