@@ -19,7 +19,7 @@ from harness.events import Events
 from harness.faulty_link import FaultyLink
 from harness.pairs import LONG, eventually, postgres_for
 from harness.postgres import PgBouncer
-from harness.previous import RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, released, released_file
+from harness.previous import RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, released, released_file
 from harness.program import BUILD, NotYet, Program, wait_for
 from harness.redis_setup import all_count, managed, servers  # noqa: F401
 from harness.rest_calls import campaign, leader_of, resign
@@ -495,10 +495,11 @@ def test_release_0_4_shares_records(site, agents):
 
 @thorough
 @pytest.mark.parametrize("site", ["redis"], indirect=True)
-def test_release_0_5_shares_retry_times_and_attempt_limits(site, agents):
-    old, new = released("electctl", RELEASE_0_5), BUILD / "electctl"
+@pytest.mark.parametrize("release", [RELEASE_0_5, RELEASE_0_6])
+def test_an_earlier_release_shares_retry_times_and_attempt_limits(site, agents, release):
+    old, new = released("electctl", release), BUILD / "electctl"
     old_agent = agents("old", DRIVER=None, EMBEDDED_PATH=None, STORE=site.targets[-1][1])
-    old_agent.program = released("election-agent", RELEASE_0_5)
+    old_agent.program = released("election-agent", release)
     old_agent.start()
     for name, writer, rewriter in ("upgrade", old, new), ("rollback", new, old):
         for job, limit, field in (f"{name}-once", 1, "max_attempts"), (name, 2, "retry_at"):

@@ -1,4 +1,4 @@
-"""Runs the recipe "Pausing a leader" of docs/operations/troubleshooting.md, and checks the hold-offs after it."""
+"""The length of a leader's pause, and the hold-offs after it. test_runbooks.py runs the recipe as a whole."""
 import os
 import re
 import signal
@@ -11,13 +11,13 @@ from harness import sdk
 from harness.agent import Agent
 from harness.electctl import Electctl
 from harness.pairs import postgres_for
-from harness.ports import free_port
-from harness.previous import RELEASE_0_5, released
+from harness.previous import RELEASE_0_6, released
 from harness.program import BUILD, Program, wait_for
 from harness.redis import Server
 from harness.redis_setup import PATIENT, on, servers  # noqa: F401
 from harness.rest_calls import campaign, extend, resign
-from test_docs import ROOT, command
+from harness.transcript import steps
+from test_docs import ROOT
 
 REPLICA = """
 import signal, sys
@@ -34,20 +34,18 @@ election.supervise(work)
 signal.sigwait([signal.SIGTERM])
 election.close()
 """
-PAUSE, RESUME = command("docs/operations/troubleshooting.md", "electctl elect handover").splitlines()
+PAUSE, EXTEND, RESUME = (step.command for step in steps("docs/operations/runbooks.md", "Pause a leader"))
 PAUSE_MS = 600000
 TERM_MS = 30000
-EXTEND = re.sub(r"--drain[ =]\S+", "--from maintenance", PAUSE)
 
 
 def run_line(line, url):
-    """The host stands for another program on the default port, which the recipe must not use."""
-    sdk.execute("bash", "-c", line, cwd=ROOT, PATH=f"{BUILD}:/usr/bin:/bin", ELECTCTL_STORE=url, ELECTCTL_HOST=f"127.0.0.1:{free_port()}")
+    sdk.execute("bash", "-c", line, cwd=ROOT, PATH=f"{BUILD}:/usr/bin:/bin", ELECTCTL_STORE=url, ELECTCTL_HOST="none")
 
 
 @pytest.mark.thorough
 @pytest.mark.timed
-def test_no_replica_works_during_the_pause(request):
+def test_a_preferred_candidate_does_not_preempt_the_pause(request):
     def replica(priority):
         program = Program().run(BUILD / "election-agent", "exec", f"--store={url}", "--", sys.executable, "-Bc", REPLICA, priority,
                                 env={"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "clients/python/src")})
@@ -96,7 +94,7 @@ def start_agent(request: pytest.FixtureRequest, agents: Callable[..., Agent], st
 @pytest.mark.parametrize("store, route, release", [
     ("postgres", "--store", None), ("redis", "--host", None),
     pytest.param("postgres", "--host", None, marks=pytest.mark.repetition), pytest.param("redis", "--store", None, marks=pytest.mark.repetition),
-    pytest.param("postgres", "--store", RELEASE_0_5, marks=pytest.mark.thorough, id="earlier leader")])
+    pytest.param("postgres", "--store", RELEASE_0_6, marks=pytest.mark.thorough, id="earlier leader")])
 def test_the_pause_of_a_direct_leader_lasts_as_requested(request: pytest.FixtureRequest, agents: Callable[..., Agent], store: str, route: str,
                                                          release: str | None) -> None:
     def pause() -> None:
@@ -114,7 +112,7 @@ def test_the_pause_of_a_direct_leader_lasts_as_requested(request: pytest.Fixture
     worker.wait_for(lambda: "started" in worker.log, "the leader", 30)
     pause()
     assert PAUSE_MS / 2 < left_ms(agent) <= PAUSE_MS
-    run_line(EXTEND.replace("10m", "30m"), url)
+    run_line(EXTEND, url)
     assert left_ms(agent) > 2 * PAUSE_MS and worker.log.count("started") == 1
     run_line(RESUME, url)
     assert not left_ms(agent)
@@ -125,7 +123,7 @@ def run_history(agent: Agent, url: str, history: str) -> None:
     wait_for(lambda: campaign(agent, "scheduler", "ann", TERM_MS)[1].get("elected"), "the first leader", 30)
     assert resign(agent, "scheduler", "ann")[0] == 200
     run_line(PAUSE, url)
-    run_line(EXTEND, url)
+    run_line(EXTEND.replace("30m", "10m"), url)
     if history == "used":
         assert extend(agent, "scheduler", "maintenance", PAUSE_MS)[0] == 200
     if history != "running":
@@ -181,7 +179,7 @@ def test_a_renewal_by_an_earlier_release_counts_as_a_use(request: pytest.Fixture
     """That release marks the write as a mere renewal, so the new agent rebuilds the row from its cache."""
     server = postgres_for(request)
     old, new = (agents(name, DRIVER=None, EMBEDDED_PATH=None, STORE=server.url()) for name in ("old", "new"))
-    old.program = released("election-agent", RELEASE_0_5)
+    old.program = released("election-agent", RELEASE_0_6)
     for agent in old, new:
         agent.start()
     assert new.json("PUT", "/election/scheduler", {"leader": "maintenance", "term": PAUSE_MS})[0] == 200
@@ -198,7 +196,7 @@ def test_an_earlier_release_waits_for_the_term_of_a_handover_after_an_eviction(a
                                                                               servers: Callable[..., list[Server]]) -> None:  # noqa: F811
     [node] = servers(1, "--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru")
     old = agents(**on([node], LEASE_MAX_TERM="1h", **PATIENT))
-    old.program = released("election-agent", RELEASE_0_5)
+    old.program = released("election-agent", RELEASE_0_6)
     old.start()
     assert campaign(old, "other", "ann", TERM_MS)[1]["elected"]
     wait_for(lambda: node.call("HGET", "ela/info/node", "terms"), "the recent terms")

@@ -8,7 +8,7 @@ import yaml
 
 import apiserver
 from harness.agent import SLOW
-from harness.previous import RELEASE_0_5, released_file
+from harness.previous import RELEASE_0_5, RELEASE_0_6, released_file
 from harness.servers import program
 from harness.version import VERSION
 from manifests import CHART, chart
@@ -95,8 +95,9 @@ def test_released_names_have_the_effect_of_the_usual_ones(render, former, usual)
     assert render(former) == render(usual) != render({})
 
 
-def test_a_copy_of_the_released_values_has_the_effect_of_the_defaults(render):
-    assert render(released_file(RELEASE_0_5, "deploy/helm/election-agent/values.yaml")) == render({})
+@pytest.mark.parametrize("release", [RELEASE_0_5, RELEASE_0_6])
+def test_a_copy_of_the_released_values_has_the_effect_of_the_defaults(render, release):
+    assert render(released_file(release, "deploy/helm/election-agent/values.yaml")) == render({})
 
 
 @pytest.mark.parametrize("values, named", [
