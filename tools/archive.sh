@@ -51,7 +51,7 @@ Copy the programs in bin to a directory in PATH. Each has --help.
 They need glibc 2.34, OpenSSL 3 (libssl3 on Debian) and zlib. PostgreSQL also requires libpq, and
 Kubernetes libcurl.
 
-The manual is in the source archive, $(basename "$tarball"). Start with docs/quickstart.md.
+The manual is in the source archive, $(basename "$tarball"). Start with docs/tutorial.md.
 END
 install -D -m 644 /usr/share/doc/node-llhttp/copyright "$top/licenses/llhttp" # compiled from source
 # The link commands name the system's static libraries by absolute path.

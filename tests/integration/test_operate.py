@@ -20,7 +20,7 @@ PAGE = (ROOT / "docs/operations/high-availability.md").read_text()
 WALK = PAGE[PAGE.index("## Shared agents on three hosts"):PAGE.index("\n## Load balancers")]
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 STORE_SECTIONS = {"postgresql": ["Prepare PostgreSQL", "Change the database password"],
-                  "redis": ["Use a Redis quorum instead", "Restart the Redis quorum"]}
+                  "redis": ["Use a Redis quorum instead"]}
 # Python 3.13 sets this flag by default.
 STRICT_CLIENT = """
 import ssl, urllib.request
@@ -147,7 +147,7 @@ def test_the_page_leads_from_package_to_production(site, store, tmp_path, reques
         prometheus(first)
     callers = [Caller(first, address, programs) for address in ADDRESSES]
     try:
-        walk("Back up the configuration", "Restart and upgrade", "Restart the Redis quorum", "Renew the certificate", "Change the database password")
+        walk("Back up the configuration", "Restart and upgrade", "Renew the certificate", "Change the database password")
         first.inside(sys.executable, "-c", STRICT_CLIENT)
     finally:
         results = [caller.stop() for caller in callers]

@@ -29,7 +29,7 @@ def work(lease):
     print("stopped", flush=True)
 
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
-election = Election("scheduler", term=60, priority=int(sys.argv[1]))
+election = Election("scheduler", priority=int(sys.argv[1]))
 election.supervise(work)
 signal.sigwait([signal.SIGTERM])
 election.close()

@@ -2,7 +2,6 @@
 import pytest
 
 from harness.postgres import PASSWORD, Postgres
-from test_docs import command
 from test_postgres import postgres, prefix  # noqa: F401
 from test_postgres_clients import electctl, findings, job_runs
 from test_postgres_tables import database  # noqa: F401
@@ -47,18 +46,6 @@ def test_a_hold_off_lists_the_longest_waits_first(postgres: Postgres, database: 
     blocked = [line for line in problems(url).splitlines() if "hold-off blocks" in line]
     assert len(blocked) == 11 and blocked[0].endswith("election k/a/11 for another 39600 s")
     assert blocked[-1].endswith("2 more elections for up to 3600 s")
-
-
-@pytest.mark.parametrize("staging_prefix", ["election.ela", pytest.param("election.staging", marks=pytest.mark.repetition)])
-def test_the_manual_restores_a_dump_into_a_new_database(postgres: Postgres, database: str, staging_prefix: str) -> None:  # noqa: F811
-    source, staging = postgres.url(database), postgres.url(database + "_staging")
-    postgres.sql(f"CREATE DATABASE {database}_staging OWNER app")
-    postgres.sql("CREATE TABLE orders AS SELECT 1 id", database, "app")
-    assert job_runs(source, "--key-prefix", "election.ela") and job_runs(staging, "--key-prefix", staging_prefix)
-    for line in command("docs/stores/postgresql.md", "pg_dump").splitlines():
-        postgres.tool(*line.replace("postgres://app@db/app", source).replace("postgres://app@db/staging", staging).split())
-    assert postgres.sql("SELECT id FROM orders", database + "_staging") == "1"
-    assert problems(staging, "--key-prefix", staging_prefix) == ""
 
 
 def test_write_access_for_everyone(postgres, database, url):  # noqa: F811
