@@ -6,12 +6,13 @@
     tools/test.py --rest             --all without the longest chaos rounds, and the release build's C and quick tests that ASan repeats
     tools/test.py --frameworks       only tests/frameworks and `mvn test`, which no other run includes; `make test-frameworks` prepares them
     tools/test.py --only release     all tests of one build (release, asan, tsan), the suites in clients/ (libraries), or lint
+    tools/test.py --only archive     the release archive of the last commit, in a new Debian root
     tools/test.py --only coverage    the quick tests in a build that counts branches; `make coverage` reports them
-    tools/test.py -k PATTERN         only those in tests/ whose name contains PATTERN
+    tools/test.py -k PATTERN         only those in tests/ whose name contains PATTERN, without lint and the archive unless --only names them
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
 
 Each build is tested in passes: C and ordinary Python tests in parallel, then the tests marked `timed`, a few at a time, then those
-marked `serial`, one at a time, then chaos. The release archive of the last commit is tested last, in a new Debian root. Meanwhile, the
+marked `serial`, one at a time, then chaos. --all and --rest test the release archive last. Meanwhile, the
 builds of earlier releases, the sanitizer builds, the linters and the long simulations run at idle priority.
 A test that fails is never retried. Randomized tests derive their seeds from EA_TEST_SEED, which is printed at the start.
 """
@@ -48,6 +49,8 @@ DISTRIBUTION = ["--dist", "loadgroup"]
 # Uses only the CPU time that the tests leave, so it cannot delay them.
 IDLE = ["chrt", "--idle", "0"]
 IDLE_SILENCE_S = 4 * SILENCE_S
+ORDINARY_TESTS = ["tests", "--ignore=tests/chaos", "--ignore=tests/frameworks"]
+NO_TESTS_STATUS = 5  # pytest's exit status if no test matches
 
 # Line tables are enough for a sanitizer's stack traces, and compile and link faster than full debug information.
 SANITIZED = ["-Doptimization=1", "-Ddebug=false", "-Dc_args=-gline-tables-only", "-Db_lundef=false"]
@@ -181,6 +184,12 @@ def build_earlier_releases() -> None:
     run([*IDLE, "env", "-C", "tests/integration", PYTHON, "-m", "harness.previous"], silence_s=IDLE_SILENCE_S)
 
 
+def pytest_env(name: str, part: str) -> dict[str, str]:
+    env = {**os.environ, **SANITIZERS, "EA_TEST_BUILD": str(ROOT / BUILDS[name]["dir"]), "EA_TEST_VARIANT": name, "EA_TEST_PART": part}
+    env.pop("PYTHONDONTWRITEBYTECODE", None)  # without the cache, every worker compiles every test
+    return env
+
+
 def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part: str = "all") -> Counts:
     if not has_module("pytest"):
         return count_skip(name, what, "pytest is not installed, so no Python test ran")
@@ -191,18 +200,27 @@ def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part:
     command = [PYTHON, "-m", "pytest", *arguments, "-q", "-p", "no:cacheprovider", f"--junitxml={junit}", f"--selection-file={selection}"]
     if pattern:
         command += ["-k", pattern]
-    env = {**os.environ, **SANITIZERS, "EA_TEST_BUILD": str(directory), "EA_TEST_VARIANT": name,
-           "EA_TEST_PART": "" if part == "all" or pattern else part}
-    env.pop("PYTHONDONTWRITEBYTECODE", None)  # without the cache, every worker compiles every test
+    env = pytest_env(name, "" if part == "all" or pattern else part)
     if what == "parallel" and not any(ROOT.glob("tests/integration/__pycache__/test_*")):
         run([*command, "--collect-only"], env)  # fills the cache in one process
         junit.unlink(missing_ok=True)
     result = run(command, env)
     counts = count_junit(name, junit) if junit.exists() else Counts()
-    if result.returncode != 0 and not (result.returncode == 5 and pattern):  # 5: no test has that name
+    if result.returncode != 0 and not (result.returncode == NO_TESTS_STATUS and pattern):
         report(f"--- {name}: {what}\n{result.stdout}\n---")
         counts.failed = max(counts.failed, 1)
     return counts
+
+
+@functools.cache
+def find_tests(name: str, pattern: str) -> list[str] | None:
+    """Returns the file of each matching Python test, so that the workers need not import all the others.
+
+    Returns None if the collection fails. The run of the whole directory then reports the error.
+    """
+    result = run([PYTHON, "-m", "pytest", *ORDINARY_TESTS, "--collect-only", "-q", "-p", "no:cacheprovider", "-k", pattern], pytest_env(name, ""))
+    files = [f"tests/{file}" for file in re.findall(r"^(\S+?\.py)::", result.stdout.partition("\n\n")[0], re.M)]
+    return files if result.returncode in (0, NO_TESTS_STATUS) else None
 
 
 def workers(count: int) -> list[str]:
@@ -229,11 +247,13 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
     if part != "quick":
         suites.add("scripts")
     jobs = CORES * (JOBS_PER_CORE[name] if part == "quick" else THOROUGH_JOBS_PER_CORE)
-    total = run_pass(f"{name}, parallel", lambda: run_c_tests(name, pattern, suites),
-                     python("parallel", "tests", "--ignore=tests/chaos", "--ignore=tests/frameworks",
-                            "-m", "not timed and not serial", *workers(jobs)))
+    found = find_tests(name, pattern) if pattern else None
+    arguments = [*sorted(set(found)), *workers(min(jobs, len(found)))] if found else [*ORDINARY_TESTS, *workers(jobs)]
     file = ROOT / BUILDS[name]["dir"] / f"pytest-parallel-{part}.json"
-    # The file is missing only after a reported failure or skip.
+    file.unlink(missing_ok=True)
+    total = run_pass(f"{name}, parallel", lambda: run_c_tests(name, pattern, suites),
+                     *([] if found == [] else [python("parallel", *arguments, "-m", "not timed and not serial")]))
+    # The file is missing only if no Python test matches, or after a reported failure or skip.
     selection: dict[str, Any] = json.loads(file.read_text()) if file.exists() else {"files": {}, "deferred": 0}
     total.deferred = selection["deferred"]
     for mark in ("timed", "serial"):
@@ -276,15 +296,15 @@ def main() -> int:
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--rest", action="store_true")
     parser.add_argument("--frameworks", action="store_true")
-    parser.add_argument("--only", action="append", choices=[*BUILDS, "libraries", "lint"])
+    parser.add_argument("--only", action="append", choices=[*BUILDS, "archive", "libraries", "lint"])
     parser.add_argument("-k", dest="pattern")
     parser.add_argument("--repeat", type=int, default=1, metavar="N")
     options = parser.parse_args()
     if options.pattern and "libraries" in (options.only or []):
         parser.error("-k does not apply to --only libraries; select tests with the library's own test command")
-    wanted = options.only or (["lint", "release", "asan", "tsan"] if options.all or options.rest else ["lint", "release"])
+    wanted = options.only or (["release", "asan", "tsan"] if options.all or options.rest else ["release"])
     if not options.only and not options.pattern:
-        wanted.append("libraries")
+        wanted += ["lint", "libraries", *(["archive"] if options.all or options.rest else [])]
     names = [name for name in BUILDS if name in wanted]
     quick = not options.all and not options.rest and options.only in (None, ["coverage"])
     handle_signals()
@@ -325,7 +345,8 @@ def main() -> int:
                 total += counts
             if quick and not options.pattern:
                 total.deferred = counts.deferred + len(c_tests(name, {"thorough", "scripts", "long"}))
-        if is_thorough and built["release"].result():
+        if "archive" in wanted and ("release" not in built or built["release"].result()):
+            (ROOT / BUILDS["release"]["dir"]).mkdir(exist_ok=True)
             files = [f"tests/release/{name}.py" for name in ("roots", "bundle", "example_image")]
             total += run_pass("release archive", functools.partial(run_pytest, "release", options.pattern, "archive", *files))
         total = sum((future.result() for future in [*libraries, linted, simulated] if future), total)

@@ -42,6 +42,43 @@ def test_a_test_that_would_pass_on_a_second_run_fails(tmp_path):
     assert run_suite(tmp_path, FAILS_ONCE) == "0 passed, 1 failed, 0 skipped"
 
 
+# Replaces every step that needs a compiler or a Debian root, and runs the Python tests.
+WITHOUT_BUILDS = """
+import test
+test.build = lambda *_: True
+test.c_tests = lambda *_: {}
+test.build_earlier_releases = test.lint = lambda *_: test.Counts()
+test.library_tests.SUITES = [test.Counts]
+"""
+ONLY_PASSES = "test.test_build = test.run_pytest = lambda *_, **__: test.Counts(1)\n"
+
+
+def run_main(directory: pathlib.Path, arguments: str, files: dict[str, str], patches: str = "") -> str:
+    shutil.copytree(TESTS.parent / "tools", directory / "tools")
+    support = {f"tests/{name}": (TESTS / name).read_text() for name in ("conftest.py", "prerequisites.py", "pytest.ini")}
+    for name, text in {**support, **files, **{f"{build}/unbuilt.txt": "" for build in ("build", "build-asan", "build-tsan")}}.items():
+        (directory / name).parent.mkdir(exist_ok=True)
+        (directory / name).write_text(text)
+    return subprocess.check_output([sys.executable, "-c", f"{WITHOUT_BUILDS}{patches}test.main()", *arguments.split()], cwd=directory / "tools",
+                                   text=True, timeout=240, env={"PATH": os.environ["PATH"]})
+
+
+@pytest.mark.parametrize("arguments, passes", [
+    ("", {"lint"}), ("--all", {"lint", "release archive"}), ("--rest", {"lint", "release archive"}), ("--only archive -k name", {"release archive"}),
+    ("-k name", set()), ("--only release -k name", set()), ("--all -k name", set())])
+def test_the_archive_and_lint_run_only_in_a_whole_run_or_on_request(tmp_path: pathlib.Path, arguments: str, passes: set[str]) -> None:
+    titles = {line.partition(":")[0] for line in run_main(tmp_path, arguments, {}, ONLY_PASSES).splitlines()}
+    assert titles & {"lint", "release archive"} == passes
+
+
+@pytest.mark.parametrize("pattern, summary", [("wanted", "2 passed, 0 failed, 0 skipped"), ("mistyped", "0 passed, 1 failed, 0 skipped")])
+def test_a_pattern_imports_other_test_files_only_once(tmp_path: pathlib.Path, pattern: str, summary: str) -> None:
+    output = run_main(tmp_path, f"-k {pattern}", {
+        "tests/test_a.py": "import pytest\ndef test_wanted(): pass\n@pytest.mark.serial\ndef test_also_wanted(): pass\n",
+        "tests/test_b.py": "import os\nos.mkdir('imported')\ndef test_other(): assert False\n"})
+    assert output.splitlines()[-1] == summary, output
+
+
 MARKED = """
 import pytest
 def test_quick(): pass
