@@ -1,9 +1,9 @@
-"""A Redis quorum whose majority is far from the agent. tests/sim/quorum checks more latencies on a model."""
+"""A Redis quorum with nodes that are far from the agent. tests/sim/quorum checks more latencies on a model."""
 import contextlib
 
 import pytest
 
-from harness.redis_setup import all_count, on, servers  # noqa: F401
+from harness.redis_setup import all_count, is_in_quorum, on, servers  # noqa: F401
 from harness.rest_calls import campaign
 from harness.slow_link import SlowLink
 
@@ -34,3 +34,17 @@ def test_campaigns_with_a_new_longest_term_win_on_slow_nodes(agents, servers, cl
             wins.append(result.result()[1].get("elected", False))
         # Nearly all win, but real time passes too, so a busy machine can make a few time out.
         assert sum(wins) >= len(wins) / 2, wins
+
+
+def test_a_slow_node_rejoins_before_the_lease_expires(agents, servers, clock):  # noqa: F811
+    *near, far = servers(3)
+    with SlowLink(far.port) as link:
+        agent = agents(**on([*near, link.reroute(far.url)], LEASE_MAX_TERM="1h", REDIS_OPERATION_TIMEOUT="3s")).start()
+        all_count(agent, [*near, link])
+        assert campaign(agent, "job", "alice", 3_600_000)[1]["elected"]
+        link.round_trip_s = ROUND_TRIP_S
+        for _ in range(2):
+            far.call("FLUSHALL")
+            clock.wait_for(lambda: not is_in_quorum(agent, link), "the recovery to begin", step=STEP_S)
+            clock.wait_for(lambda: is_in_quorum(agent, link), "the node to rejoin", step=STEP_S)
+            assert far.call("GET", "ela/job") == "alice"

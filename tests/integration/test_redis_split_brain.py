@@ -116,7 +116,7 @@ def test_recovery_does_not_delete_the_valid_lease(nodes, links, start_agent, clo
     assert_never_elected(clock, second, "carol", 45)  # Alice's old lease blocks Carol for the first 30 s
 
 
-def test_a_late_reservation_does_not_shorten_the_placeholder_of_a_lease(nodes, links, start_agent, clock):
+def test_a_late_reservation_does_not_stand_in_for_a_lost_lease(nodes, links, start_agent, clock):
     first, second = start_agent("first", nodes), start_agent("second", links)
     token = elect(first, "alice", stored_on=nodes)
     for link in links[:2]:

@@ -85,6 +85,53 @@ void s29_renewal_finds_an_older_token(struct stage *stage)
     EXPECT(stage, stage_said(renewal, EA_UNAVAILABLE));
 }
 
+/* The two fastest nodes have the resigned lease, but one of them is recovering. */
+void s29_old_data_confirms_no_leader(struct stage *stage)
+{
+    static const struct {
+        enum election_op op;
+        unsigned name;
+    } cases[OLD_LEADER_VARIANTS] = {
+        {OP_GET, NOBODY}, {OP_INFO, NOBODY}, {OP_CAMPAIGN, C}, {OP_RENEW, C}, {OP_RENEW, A}};
+    int64_t granted_at;
+    (void)replace_leader_unseen(stage, B, &granted_at);
+    stage_restart(stage, 0, MEMORY_OLD);
+    stage_run(stage, TIMEOUT_MS / 2);
+    stage->sim->nodes[1].slow_us = 5 * US_PER_MS;
+    struct question question = stage_question(1, cases[stage->variant].op, cases[stage->variant].name);
+    question.token = question.candidate == A ? stage->sim->nodes[0].snapshot.keys[0].grant.claim.token : 0;
+    const struct ask *ask = stage_put(stage, &question);
+    stage_run(stage, TIMEOUT_MS);
+    EXPECT(stage, stage_said(ask, EA_UNAVAILABLE));
+}
+
+/* The lease is on a bare majority, of which one node restarts: empty, or in variant 1 with its data. */
+void s29_renewal_settles_an_unverified_lease(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    stage_hold(stage, 0, 2);
+    uint64_t token = stage_crown(stage, 0, A, TERM_MS);
+    agent_crash(sim, 0);
+    stage_restart(stage, 0, stage->variant == 0 ? MEMORY_EMPTY : MEMORY_KEPT);
+    stage_run(stage, GRACE_MS);
+    EXPECT(stage, !node_admitted(sim, 0) && stage_stands(stage, A, token) == 1 + stage->variant);
+    const struct ask *renewal = stage_extend(stage, 1, A, TERM_MS, token);
+    stage_run(stage, LONG_MS);
+    EXPECT(stage, stage_said(renewal, EA_OK) && node_admitted(sim, 0) && stage_stands(stage, A, token) == 3);
+}
+
+/* One node is down, and another restarts with its data. */
+void s29_leader_renews_on_a_recovering_node(struct stage *stage)
+{
+    uint64_t token = stage_crown(stage, 0, A, TERM_MS);
+    node_die(stage->sim, 2);
+    stage_restart(stage, 0, MEMORY_KEPT);
+    stage_run(stage, GRACE_MS);
+    const struct ask *renewal = stage_extend(stage, 1, A, TERM_MS, token);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_said(renewal, EA_OK));
+}
+
 /* A leader resigns while a node is down. Both other nodes confirm that, so the node need not wait. */
 void s29_node_missed_a_resignation(struct stage *stage)
 {
@@ -140,7 +187,7 @@ void s29_holder_fails_during_the_resync(struct stage *stage)
 }
 
 /* A resignation has reached only node 2, so the lease cannot be verified after node 0 is flushed. */
-void s29_reservation_looks_like_a_placeholder(struct stage *stage)
+void s29_reservation_replaces_a_lost_lease(struct stage *stage)
 {
     struct qsim *sim = stage->sim;
     int64_t granted_at = sim->now;
@@ -178,4 +225,19 @@ void s31_node_waits_for_its_data(struct stage *stage)
     sim->copies_stall = false;
     stage_run(stage, TIMEOUT_MS);
     EXPECT(stage, node_admitted(sim, 0) && node_admitted(sim, 1));
+}
+
+/* The only other node that has a checkpoint stops responding after the recovery has begun. */
+void s31_copy_needs_a_recovery_quorum(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    sim->nodes[1].memory.registers[REGISTER_CHECKPOINT] = 1;
+    stage_restart(stage, 0, MEMORY_EMPTY);
+    stage_run(stage, TIMEOUT_MS / 2);
+    sim->nodes[1].stopped_until = sim->now + GRACE_MS * US_PER_MS;
+    for (unsigned agent = 0; agent < sim->n_agents; agent++) {
+        network_cut(sim, agent, 1, 0);
+    }
+    stage_run(stage, GRACE_MS + LONG_MS);
+    EXPECT(stage, node_admitted(sim, 0) && sim->nodes[0].memory.registers[REGISTER_CHECKPOINT] == 1);
 }

@@ -199,10 +199,8 @@ void attempt_release_if_done(struct quorum *q, struct attempt *a)
         return;
     }
     if (!has_pending_undo(q, a)) {
-        if (!a->is_finished) {
-            record_missing_nodes(q, a);
-        }
         if (!a->is_finished) { /* defer the free, because a caller may be iterating over the attempts */
+            record_missing_nodes(q, a);
             a->is_finished = true;
             a->queue_next = q->finished;
             q->finished = a;

@@ -2,7 +2,7 @@
  * Decides from the nodes' replies whether an election has a leader. Used by reads, and by requests that find
  * another candidate's lease.
  *
- * A candidate is the leader if a majority of nodes stores its name with the same token. The name alone is not
+ * A candidate is the leader if a majority of ready nodes, or every node, stores its grant. The name alone is not
  * enough, because a campaign writes the name first and can still lose before it writes a token (I26).
  * Third-party election agents that share the lease keys write no tokens. Their leaders are recognized by a
  * TTL that none of our campaigns would set.

@@ -71,8 +71,7 @@ static bool has_no_leader(const struct quorum *q, const struct attempt *a)
     unsigned max_count = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        bool is_reliable = slot_is_current(a, s) && !s->was_recovering &&
-                           (s->result == QUORUM_NAME || s->result == QUORUM_NONE);
+        bool is_reliable = slot_has_result(a, s) && !s->was_recovering;
         n_reliable += is_reliable ? 1 : 0;
         unsigned n = count_name(q, a, s->name_hash);
         if (is_reliable && n > max_count) {

@@ -243,10 +243,7 @@ static bool held_by_other(struct quorum *q, struct attempt *a, const struct atte
         !latest->committed) {
         return false;
     }
-    unsigned tokens = 0;
-    (void)attempt_count_same_name(q, a, latest, &tokens);
-    if (tokens < q->majority || !leader_is_verified(q, a, latest->seen.token) ||
-        is_superseded(q, a, latest->seen.token)) {
+    if (!leader_is_verified(q, a, latest->seen.token) || is_superseded(q, a, latest->seen.token)) {
         return false;
     }
     uint64_t token = 0;
