@@ -11,7 +11,7 @@ import pytest
 from harness.faulty_link import FaultyLink
 from harness.program import wait_for
 from harness.redis_setup import PATIENT, is_in_quorum, managed, on, servers  # noqa: F401
-from harness.rest_calls import campaign, resign
+from harness.rest_calls import campaign, extend, resign, says
 
 TERM = 600_000  # longer than any test
 GRANT = "ela/tenure/default/job"
@@ -142,3 +142,19 @@ def test_a_late_reservation_does_not_stand_in_for_a_lost_lease(nodes, links, sta
     clock.advance(11)
     assert_never_elected(clock, first, "bob", 12)
     clock.wait_for(late_campaign.done, "the late campaign to end")
+
+
+def test_a_node_waits_for_an_unverified_lease_and_the_log_gives_the_reason(nodes, links, start_agent, clock):
+    first, second = start_agent("first", nodes), start_agent("second", links)
+    token = elect(first, "alice", stored_on=nodes)
+    first.stop()  # so that no agent remembers the lease
+    nodes[1].call("DEL", "ela/job", GRANT)
+    links[2].partition()
+    nodes[0].call("FLUSHALL")
+    clock.wait_for(lambda: says(second, "cannot rejoin yet: too few nodes are reachable"), "the first reason")
+    links[2].heal()
+    clock.wait_for(lambda: says(second, "cannot rejoin yet: a lease is on too few ready nodes"), "the second reason")
+    assert not is_in_quorum(second, links[0]) and nodes[0].call("GET", "ela/job") is None
+    clock.wait_for(lambda: clock.call(extend, second, "job", "alice", TERM, token=token)[0] == 200, "a renewal")
+    wait_until_up(clock, second, links)
+    assert nodes[0].call("GET", GRANT).startswith(token)

@@ -67,6 +67,10 @@ void s29_snapshot_has_a_higher_fence(struct stage *stage)
     sim->nodes[0].snapshot = sim->nodes[0].memory;
     struct keys *saved = &sim->nodes[0].snapshot.keys[0];
     *saved = (struct keys){.lease = NOBODY, .fence = token + 1, .fence_expires_ms = saved->fence_expires_ms};
+    if (stage->variant == 1) { /* node 2 has that fence too, and the only holder restarts with its data */
+        sim->nodes[2].memory.keys[0] = *saved;
+        stage_restart(stage, 1, MEMORY_KEPT);
+    }
     stage_restart(stage, 0, MEMORY_OLD);
     expect_successor_waits(stage, B, token, granted_at);
 }

@@ -227,17 +227,35 @@ static void a_recovering_node_without_the_lease_is_no_evidence(void **state)
     rig_free(rig);
 }
 
-static void a_recovering_node_counts_when_it_holds_that_very_token(void **state)
+static void a_recovering_node_counts_unless_another_node_shows_a_later_token(void **state)
 {
-    struct rig *rig = rig_doubtful();
-    struct ask a = {0};
-    rig_extend(rig, &a, "a", 900);
-    struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
-    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
-    assert_int_equal(a.request.err, EA_OK);
-    assert_int_equal(a.done, 1);
-    rig_free(rig);
+    const struct {
+        uint64_t client_token;
+        struct quorum_reply third;
+        enum err err;
+    } cases[] = {
+        {900, R(MISSING, .fence = 900), EA_OK},
+        {900, R(MISSING, .fence = 901), EA_UNAVAILABLE},
+        {900, R(OTHER, .name = STR("b"), .committed = true, .token = 950), EA_UNAVAILABLE},
+        {900, R(FAILED, ), EA_OK},
+        {900, R(RECOVERING, ), EA_OK},
+        {0, R(MISSING, .fence = 900), EA_OK},
+        {0, R(FAILED, ), EA_UNAVAILABLE},
+        {0, R(RECOVERING, ), EA_UNAVAILABLE},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct rig *rig = rig_doubtful();
+        struct ask a = {0};
+        rig_extend(rig, &a, "a", cases[i].client_token);
+        struct quorum_owner owner = looked(rig, 0);
+        rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+        rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+        assert_int_equal(a.done, 0);
+        rig_exchange(rig, 1, 1, QUORUM_RENEW, cases[i].third);
+        assert_int_equal(a.done, 1);
+        assert_int_equal(a.request.err, cases[i].err);
+        rig_free(rig);
+    }
 }
 
 static void a_recovering_node_is_repaired_under_the_marker_that_was_seen(void **state)
@@ -684,7 +702,7 @@ int main(void)
         cmocka_unit_test(a_token_that_nobody_named_is_not_refilled),
         cmocka_unit_test(what_this_agent_saw_a_quorum_hold_is_refilled_without_a_named_token),
         cmocka_unit_test(a_recovering_node_without_the_lease_is_no_evidence),
-        cmocka_unit_test(a_recovering_node_counts_when_it_holds_that_very_token),
+        cmocka_unit_test(a_recovering_node_counts_unless_another_node_shows_a_later_token),
         cmocka_unit_test(a_recovering_node_is_repaired_under_the_marker_that_was_seen),
         cmocka_unit_test(anothers_committed_name_on_a_quorum_is_already_exists),
         cmocka_unit_test(a_former_leaders_name_takes_nothing_from_a_later_one),
