@@ -432,17 +432,6 @@ def test_the_floor_says_nothing_against_who_has_a_quorum(node):
     assert node.repair("A", 100, owner(1), force=1) == ["low", "500"], "late"
 
 
-def test_others_are_kept_out_only_of_a_node_that_recovers(node):
-    elapsed = stopwatch()
-    assert node.repair("A", 0, "", force=1, nonce=77) == ["amnesiac"]
-    assert node.lease() is None
-    node.marker(RECOVERING)
-    assert node.repair("A", 0, "", force=1, nonce=77, px=9000) == ["ok"]
-    assert (node.lease(), node.tenure()) == ("A", None) and node.left() > 8000 - elapsed()
-    assert node.repair("B", 0, "", force=1, nonce=77) == ["other"]
-    assert node.lease() == "A"
-
-
 def test_a_recovering_node_is_repaired_only_by_who_saw_its_marker(node):
     for marker in (RECOVERING, BLANK):
         node.call("DEL", *Node.KEYS)

@@ -150,7 +150,8 @@ def test_full_servers_are_not_ready_and_let_leaders_extend_and_resign(agents, se
         node.call("CONFIG", "SET", "maxmemory", 1)
     status, answer = campaign(agent, "next", "b")  # the client would give up before the operation timeout
     assert status == 412 and "OOM" in answer["message"] and "raise maxmemory" in answer["message"], answer
-    assert unready(agent, "OOM", "raise maxmemory", *(str(node.port) for node in nodes))
+    # The campaign fails as soon as two servers have replied.
+    agent.wait_for(lambda: unready(agent, "OOM", "raise maxmemory", *(str(node.port) for node in nodes)), "all three errors")
     assert agent.metric("election_agent_store_node_state", node=f"127.0.0.1:{nodes[0].port}", state="up") == 0
     assert extend(agent, "job", "a", 60000)[0] == 200
     assert resign(agent, "job", "a", token=won["token"])[0] == 200

@@ -124,16 +124,43 @@ void s29_renewal_settles_an_unverified_lease(struct stage *stage)
     EXPECT(stage, stage_said(renewal, EA_OK) && node_admitted(sim, 0) && stage_stands(stage, A, token) == 3);
 }
 
-/* One node is down, and another restarts with its data. */
+/* A node restarts with its data. Another is down, or in variant 1 lacks the lease and has a higher floor. */
 void s29_leader_renews_on_a_recovering_node(struct stage *stage)
 {
     uint64_t token = stage_crown(stage, 0, A, TERM_MS);
-    node_die(stage->sim, 2);
+    agent_crash(stage->sim, 0);
+    if (stage->variant == 0) {
+        node_die(stage->sim, 2);
+    } else {
+        stage_delete_lease(stage, 2, A);
+        stage->sim->nodes[2].memory.floor = token + 1;
+    }
     stage_restart(stage, 0, MEMORY_KEPT);
     stage_run(stage, GRACE_MS);
     const struct ask *renewal = stage_extend(stage, 1, A, TERM_MS, token);
     stage_run(stage, 20);
     EXPECT(stage, stage_said(renewal, EA_OK));
+}
+
+/* One of five nodes misses a resignation, and another restarts. The remaining three prove the end. */
+void s29_ready_node_missed_a_resignation(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    for (unsigned agent = 0; agent < sim->n_agents; agent++) {
+        agent_crash(sim, agent);
+    }
+    sim->n_nodes = 5;
+    sim->majority = 3;
+    qsim_start(sim);
+    stage_run(stage, GRACE_MS);
+    uint64_t token = stage_crown(stage, 0, A, TERM_MS);
+    stage_hold(stage, 0, 4);
+    (void)stage_resign(stage, 0, A, token);
+    stage_run(stage, 20);
+    agent_crash(sim, 0);
+    stage_restart(stage, 0, MEMORY_EMPTY);
+    stage_run(stage, GRACE_MS);
+    EXPECT(stage, node_admitted(sim, 0) && stage_stands(stage, A, token) == 1);
 }
 
 /* A leader resigns while a node is down. Both other nodes confirm that, so the node need not wait. */

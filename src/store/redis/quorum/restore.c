@@ -205,14 +205,19 @@ static void copy_grant(struct quorum *q, struct attempt *a, const struct known_l
     }
 }
 
-static void remove_grant(struct quorum *q, struct attempt *a)
+/* Removes the grant a->claim from the recovering nodes. Returns true if none of them had any grant. */
+static bool remove_grant(struct quorum *q, struct attempt *a)
 {
+    bool is_clear = true;
     for (unsigned i = 0; i < q->n; i++) {
         struct attempt_slot *s = &a->slots[i];
-        if (slot_is_current(a, s) && s->was_recovering && s->seen.token == a->claim.token) {
+        uint64_t token = slot_is_current(a, s) && s->was_recovering ? s->seen.token : 0;
+        is_clear &= token == 0;
+        if (token == a->claim.token) {
             send_write(q, a, s, QUORUM_UNDO);
         }
     }
+    return is_clear;
 }
 
 /* --- Deciding --- */
@@ -266,10 +271,9 @@ static const char *decide(struct quorum *q, struct attempt *a)
         copy_grant(q, a, known);
         return NULL;
     }
-    if (count_replies(q, a, a->claim.token).ready_fenced >= q->majority || q->faults.remove_unverified) {
-        remove_grant(q, a); /* the next read shows whether anything remains */
-    }
-    return cause_unverified;
+    bool has_ended = count_replies(q, a, a->claim.token).ready_fenced >= q->majority;
+    bool is_clear = (has_ended || q->faults.remove_unverified) && remove_grant(q, a);
+    return has_ended && is_clear ? NULL : cause_unverified;
 }
 
 /* Records which nodes still lack the lease that this agent remembers, or forgets it if it has ended. */
@@ -299,8 +303,10 @@ static void finish(struct quorum *q, struct attempt *a)
                      (s->cmd.verb == QUORUM_REPAIR ? s->repair_accepted : s->seen.token == a->claim.token);
         missing_nodes |= holds ? 0 : UINT32_C(1) << i;
         /* A ready node may reject the copy, because it is already part of the quorum. */
-        if (restore->cause == NULL && s->was_recovering && !(holds && slot_has_result(a, s))) {
-            restore->cause = slot_has_result(a, s) ? cause_rejected : resync_cause_failed;
+        if (restore->cause == NULL && s->was_recovering) {
+            restore->cause = !slot_has_result(a, s)                   ? resync_cause_failed
+                             : s->cmd.verb == QUORUM_REPAIR && !holds ? cause_rejected
+                                                                      : NULL;
         }
     }
     update_known_lease(q, a, missing_nodes);
