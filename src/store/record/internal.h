@@ -21,6 +21,7 @@ struct cas_job {
     /* Set when a campaign that lost tries to store its election options. It gets only one try. */
     bool tried_side_write;
     bool is_renewal;
+    struct unknown_write unknown_write;
     struct str cause; /* the last failure of the back end while the request waited; in the request's arena */
     /*
      * A sequence number from store->order, taken when the request arrived. A back-end call with a higher

@@ -343,6 +343,24 @@ bool rules_decide(const struct cas_view *view, struct election_request *request,
     return operations[request->op](&d);
 }
 
+bool rules_allow_retry(const struct unknown_write *write, const struct cas_record *record,
+                       const struct election_request *request, const struct cas_plan *plan)
+{
+    if (!write->exists || request->err == EA_UNAVAILABLE || strcmp(write->version, record->version) == 0) {
+        return true;
+    }
+    if (write->kind == PLAN_GRANT) {
+        /* With the same token, a campaign either renews its own grant or has lost to another one. */
+        bool keeps_lease = request->op == OP_CAMPAIGN && record->holder[0] != '\0' &&
+                           (plan == NULL || plan->kind != PLAN_GRANT);
+        return record->token < write->token || (record->token == write->token && keeps_lease);
+    }
+    if (write->kind == PLAN_END) {
+        return plan != NULL && plan->token == write->token;
+    }
+    return request->op != OP_SET_CHECKPOINT || (plan != NULL && str_eq(record->checkpoint, plan->checkpoint));
+}
+
 /* --- applying a plan --- */
 
 static bool confirms_lease(const struct cas_plan *plan)

@@ -64,6 +64,21 @@ struct cas_plan {
 bool rules_decide(const struct cas_view *view, struct election_request *request, struct mono now,
                   struct wall wall, struct cas_plan *plan) __attribute__((warn_unused_result));
 
+/* A request's first write that got no response. It may have been applied, and then overwritten (R17). */
+struct unknown_write {
+    bool exists;
+    enum plan_kind kind;
+    int64_t token;
+    char version[CAS_VERSION_BYTES]; /* of the record that it would replace */
+};
+
+/*
+ * Returns true if the request's new decision is correct whether or not `write` was applied. `plan` is the
+ * write that the decision needs, or NULL if it needs none.
+ */
+bool rules_allow_retry(const struct unknown_write *write, const struct cas_record *record,
+                       const struct election_request *request, const struct cas_plan *plan);
+
 /* Plans the end of the view's current lease. */
 void plan_end(const struct cas_view *view, enum election_action action, struct wall wall,
               struct cas_plan *plan);

@@ -440,6 +440,58 @@ static void a_grant_with_a_lost_reply_is_new_only_if_no_other_process_has_renewe
     }
 }
 
+static void a_request_whose_write_may_have_been_overwritten_is_not_decided_again(void **state)
+{
+    static const struct {
+        enum election_op op;
+        int token; /* of the record that the engine then reads, relative to the written one */
+        const char *holder;
+        const char *version; /* the write would have replaced "2" */
+        const char *checkpoint;
+        const char *history;
+        enum err err;
+    } rows[] = {
+        {OP_CAMPAIGN, -1, "", "4", "", "wrw", EA_OK},
+        {OP_CAMPAIGN, 0, "leader", "4", "", "wrw", EA_OK},
+        {OP_CAMPAIGN, 0, "other", "4", "", "wr0", EA_OK},
+        {OP_CAMPAIGN, 0, "", "4", "", "wr0", EA_UNAVAILABLE},
+        {OP_CAMPAIGN, 1, "other", "4", "", "wr0", EA_UNAVAILABLE},
+        {OP_HANDOVER, -1, "other", "4", "", "wr0", EA_HELD},
+        {OP_HANDOVER, 0, "leader", "4", "", "wr0", EA_UNAVAILABLE},
+        {OP_HANDOVER, 1, "other", "4", "", "wr0", EA_UNAVAILABLE},
+        {OP_RESIGN, 0, "leader", "4", "", "wrw", EA_OK},
+        {OP_RESIGN, 1, "leader", "4", "", "wr0", EA_UNAVAILABLE},
+        {OP_RESIGN, 1, "other", "4", "", "wr0", EA_UNAVAILABLE},
+        {OP_SET_CHECKPOINT, 0, "leader", "2", "running", "wrw", EA_OK},
+        {OP_SET_CHECKPOINT, 0, "leader", "4", "next", "wrw", EA_OK},
+        {OP_SET_CHECKPOINT, 0, "leader", "4", "later", "wr0", EA_UNAVAILABLE},
+        {OP_SET_CHECKPOINT, 1, "other", "4", "next", "wr0", EA_UNAVAILABLE},
+        {OP_RENEW, 1, "other", "4", "", "wr0", EA_HELD},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        open_store();
+        struct cas_record record =
+            rows[i].op == OP_CAMPAIGN ? (struct cas_record){.token = 1, .last = ACTION_RESIGNED} : lease;
+        record.version[0] = '2';
+        feed("election/k/e", &record);
+        fx.token = rows[i].op == OP_HANDOVER ? 1 : 0;
+        const struct election_request *request = submit(rows[i].op, "leader");
+        record = lease;
+        record.version[0] = rows[i].version[0];
+        record.token = fx.written.token + rows[i].token;
+        record.checkpoint = str_of(rows[i].checkpoint);
+        record.last = rows[i].holder[0] != '\0' ? ACTION_ELECTED : ACTION_RESIGNED;
+        memcpy(record.holder, rows[i].holder, strlen(rows[i].holder) + 1);
+        feed("election/k/e", &record);
+        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_UNKNOWN, .reason = "connection lost"});
+        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_DONE, .record = &record});
+        advance_ms(1);
+        assert_string_equal(fx.history, rows[i].history);
+        assert_int_equal(request->err, rows[i].err);
+        close_store();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -455,6 +507,7 @@ int main(void)
         cmocka_unit_test(a_write_back_restores_a_lease_whose_resignation_was_lost),
         cmocka_unit_test(a_read_that_began_during_a_holdoff_is_repeated_after_it),
         cmocka_unit_test(a_grant_with_a_lost_reply_is_new_only_if_no_other_process_has_renewed_it),
+        cmocka_unit_test(a_request_whose_write_may_have_been_overwritten_is_not_decided_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
