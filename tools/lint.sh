@@ -39,6 +39,11 @@ types() {
         --follow-imports=silent --check-untyped-defs --no-strict-optional --disable-error-code var-annotated "$@"
 }
 
+porcupine() (
+    export PATH=$PWD/.deps/go-nocgo/bin:$PATH:$PWD/.deps/golangci-lint/bin GOWORK=off
+    cd tests/chaos/porcupine && ! grep . <(gofmt -d . 2>&1) && golangci-lint run --allow-parallel-runners --config ../../../clients/go/.golangci.yml
+)
+
 too_long() {
     local long
     long=$(wc -l "${files[@]}" | awk '$2 != "total" && $2 ~ /^src/ && $1 > 800 { print $2 ": " $1 " lines" }')
@@ -83,6 +88,7 @@ check "Python (pyflakes)" pyflakes3 "${pythons[@]}"
 check "Python tests (flake8)" flake8 --select=E9,F --extend-ignore=F811 --extend-exclude=node_modules tests
 check "Python (mypy)" types "${pythons[@]}"
 check "client libraries" tools/lint_clients.sh
+check "linearizability checker" porcupine
 check "GitHub workflows" env PATH="$PATH:$PWD/.deps/actionlint/bin" actionlint .github/workflows/*.yml
 check "manual pages" manuals
 check "generated documents" meson test -C build-lint --no-rebuild --suite lint --quiet

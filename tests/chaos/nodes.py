@@ -14,6 +14,11 @@ from weather import NODES, now
 SETTLE_S = 4.0 * SLOW
 
 
+def delete_data(server: Server) -> None:
+    for path in server.directory.glob("appendonly*"):  # a file before 7.0, a directory since
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+
 class Nodes:
     """Servers whose memory outlives kill -9, and which of them are not trusted yet."""
 
@@ -110,8 +115,7 @@ class NodeFaults:
             self.nodes.emptied.add(fault.where)
         node.kill()
         if empty:
-            for path in node.directory.glob("appendonly*"):  # a file before 7.0, a directory since
-                shutil.rmtree(path) if path.is_dir() else path.unlink()
+            delete_data(node)
 
         def end():
             node.start()
