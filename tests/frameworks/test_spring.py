@@ -52,7 +52,7 @@ class Shop:
     def __init__(self, rig, project, database):
         self.rig, self.project, self.database, self.sql = rig, project, database, database.sql
 
-    def start(self, schedule, command=block("sh", "election-agent exec"), **variables):
+    def start(self, schedule, command=block("sh", "SPRING_DATASOURCE_URL"), **variables):
         replica = self.rig.spawn(
             "bash", "-c", command, cwd=self.project, PATH=f"{BUILD}:{os.environ['PATH']}", SCHEDULE=schedule,
             SPRING_DATASOURCE_URL=f"jdbc:postgresql://127.0.0.1:{self.database.port}/app?reWriteBatchedInserts=true",
