@@ -26,7 +26,8 @@ VARIABLE_PARTS = {
 }
 # A reader types more slowly than a test, so a command that only reads is repeated until it prints the expected output.
 READS = re.compile(r"(grep|curl|electctl elect (info|leaders?)) |electctl (jobs|doctor)$")
-JOB_NOTICE = re.compile(r"bash: line \d+: +\d+ Killed")
+# Whether and when these lines appear depends on timing.
+NOTICES = re.compile(r"bash: line \d+: +\d+ Killed|electctl: \S+: (waiting|running on)")
 
 
 class Step(NamedTuple):
@@ -102,7 +103,7 @@ class Shell(Program):
                 _, name, *arguments = line.split()
                 self.stand_ins[name](*arguments)
                 self.write_line("")
-            elif not JOB_NOTICE.match(line):
+            elif not NOTICES.match(line):
                 output += line + "\n"
 
     def follow(self, *page_steps: Step, status: int = 0, wait: Callable[..., object] = wait_for) -> str:
