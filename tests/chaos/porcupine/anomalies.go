@@ -18,6 +18,7 @@ var anomalies = map[string][]anomaly{
 		{"repeated resignation", repeatedResignation},
 		{"early rejection", earlyRejection(call.endsLease)},
 		{"late checkpoint", lateCheckpoint},
+		{"replaced token", replacedToken},
 		{"provisional grant", provisionalGrant},
 	},
 }
@@ -25,6 +26,7 @@ var anomalies = map[string][]anomaly{
 // tolerance has the exceptions that the model makes for one call.
 type tolerance struct {
 	ending   []lease // the call can be rejected while one of these leases is current
+	replaces []lease // the campaign can replace one of these leases, if it is the candidate's
 	repeated bool    // the resignation can succeed after its lease has ended
 	late     bool    // the write can take effect after its lease, until a later leader writes
 }
@@ -43,7 +45,7 @@ func provisionalGrant(c call, others history) history {
 		if !c.overlaps(other) {
 			continue
 		}
-		attempt := call{method: c.method, lease: c.lease, candidate: c.candidate, outcome: unknown, sent: c.sent}
+		attempt := call{method: c.method, lease: c.lease, candidate: c.candidate, outcome: unknown, sent: c.sent, tolerance: c.tolerance}
 		undo := call{method: rollBack, lease: l, restored: c.lease, outcome: unknown, sent: c.sent}
 		relaxed = append(relaxed, attempt, undo)
 		if others.has(func(o call) bool { return o.method == resign && o.lease == c.lease }) {
@@ -59,6 +61,8 @@ func earlyRejection(isRival func(call) bool) func(call, history) history {
 	return func(c call, others history) history {
 		switch {
 		case c.outcome != rejected || c.method == campaign || c.method == readCheckpoint:
+		case c.method == getLeader:
+			c.ending = append(targets(c, others, isRival), pendingSuccessors(c, others, isRival)...)
 		case c.method != resign:
 			c.ending = targets(c, others, isRival)
 		case slices.Contains(targets(c, others, isRival), c.lease):
@@ -66,6 +70,29 @@ func earlyRejection(isRival func(call) bool) func(call, history) history {
 		}
 		return history{c}
 	}
+}
+
+// pendingSuccessors returns the new leases of unfinished handovers whose old lease was also resigned. The model must order such a handover
+// before the resignation, although it may not have reached a majority yet.
+func pendingSuccessors(c call, others history, isRival func(call) bool) (leases []lease) {
+	for _, other := range others {
+		resigns := func(o call) bool {
+			return isRival(o) && o.method == resign && o.outcome == succeeded && o.lease == other.lease
+		}
+		if other.method == handover && other.overlaps(c) && others.has(resigns) {
+			leases = append(leases, lease{other.candidate, other.reported.token})
+		}
+	}
+	return leases
+}
+
+// replacedToken: a handover has taken a node from a lease with a bare majority. The leader's own campaign then claims a new token, and the
+// handover fails.
+func replacedToken(c call, others history) history {
+	if c.method == campaign {
+		c.replaces = targets(c, others, func(other call) bool { return other.method == handover && other.outcome != succeeded })
+	}
+	return history{c}
 }
 
 // repeatedResignation: a resignation succeeds if it finds the lease on any node, including one that the call that ended it has missed.

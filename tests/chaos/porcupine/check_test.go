@@ -84,6 +84,9 @@ func TestModels(t *testing.T) {
 		{"no leader during a handover", elected + "handover a/5 b ok b/6 & get no", quorum, "early rejection"},
 		{"no leader before a handover", elected + "get no; handover a/5 b ok b/6", none, ""},
 		{"no leader after a handover", elected + "handover a/5 b ok b/6; get no", none, ""},
+		{"no leader before a resigned lease's successor", elected + "handover a/5 b ? & resign a/5 ok; get no; get ok b/6", quorum,
+			"early rejection, repeated resignation"},
+		{"no leader after a resigned lease's successor", elected + "handover a/5 b ok b/6 & resign a/5 ok; get no", none, ""},
 		{"rejection after a failed handover", elected + "handover a/5 b ?; renew a/5 no; get ok a/5", redis, "early rejection"},
 		{"rejected resignations end the lease", elected + "resign a/5 no & resign a/5 no; get no", quorum, "early rejection"},
 		{"second leader after rejected handovers", elected + "handover a/5 b no & handover a/5 c no; campaign d ok d/6", none, ""},
@@ -93,6 +96,10 @@ func TestModels(t *testing.T) {
 		{"rollback of a renewed lease", "campaign a ok a/6 & renew a/5 ok a/5", none, ""},
 		{"rollback after a resignation", elected + "handover a/5 b ?; get ok b/6; get no & resign a/5 ?", redis, "provisional grant"},
 		{"rollback loses the old lease", elected + "handover a/5 b ?; get ok b/6; campaign c ok c/7", none, ""},
+
+		{"new token beside a failed handover", elected + "handover a/5 b ? & campaign a ok a/6", quorum, "replaced token"},
+		{"same token beside a failed handover", elected + "handover a/5 b ? & campaign a ok a/5", all, ""},
+		{"new token before a failed handover", elected + "campaign a ok a/6; handover a/5 b no", none, ""},
 
 		{"write completes after its lease", elected + "write a/5 x ?; handover a/5 b ok b/6; read no; read x ok", quorum, "late checkpoint"},
 		{"write replaces the successor's", elected + "write a/5 x ?; handover a/5 b ok b/6; write b/6 y ok; read x ok", none, ""},

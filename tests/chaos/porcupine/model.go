@@ -37,7 +37,8 @@ func (e election) apply(c call) (election, bool) {
 	case readCheckpoint:
 		return e, e.checkpoint == c.value
 	case campaign:
-		if e.lease.leader == "" {
+		replaces := e.lease.leader == c.candidate && e.lease != c.reported && slices.Contains(c.replaces, e.lease)
+		if e.lease.leader == "" || replaces {
 			return e.grant(c)
 		}
 		e, leads := e.ledBy(c.reported)
