@@ -64,7 +64,8 @@ class Checker(Program):
         return [f"election e{result['election']}: {result['violation']}" for result in self.results if "violation" in result]
 
     def calls(self, after_election: int = 0) -> collections.Counter[str]:
-        return sum((collections.Counter(result["calls"]) for result in self.results if result["election"] > after_election), collections.Counter())
+        checked = (result for result in self.results if result["election"] > after_election and "undecided" not in result)
+        return sum((collections.Counter(result["calls"]) for result in checked), collections.Counter())
 
     def wait_for_history(self) -> None:
         count = len(self.results)
@@ -83,8 +84,9 @@ class Checker(Program):
     def summary(self) -> str:
         calls = self.calls()
         unknown = sum(calls[f"{method} unknown"] for method in METHODS)
+        undecided = sum("undecided" in result for result in self.results)
         anomalies = collections.Counter(name for result in self.results for name in result.get("anomalies", []))
-        return (f"{len(self.results)} histories, {calls.total()} calls, {unknown} unknown outcomes, {len(self.violations())} violations"
+        return (f"{len(self.results)} histories ({undecided} undecided), {calls.total()} calls, {unknown} unknown outcomes, {len(self.violations())} violations"
                 + "".join(f"; {name}: {count}" for name, count in anomalies.most_common()))
 
 

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -25,8 +26,11 @@ var model = porcupine.Model{
 	},
 }
 
-// isLinearizable has no timeout, so its result does not depend on the machine. The workload's limits keep the search short.
-func isLinearizable(h history) bool {
+func linearize(h history, deadline time.Time) porcupine.CheckResult {
+	timeout := time.Until(deadline)
+	if timeout <= 0 {
+		return porcupine.Unknown
+	}
 	const never = math.MaxInt64
 	operations := []porcupine.Operation{{Input: end{}, Call: never - 1, Return: never - 1}}
 	for _, c := range h {
@@ -39,7 +43,7 @@ func isLinearizable(h history) bool {
 			}
 		}
 	}
-	return porcupine.CheckOperations(model, operations)
+	return porcupine.CheckOperationsTimeout(model, operations, timeout)
 }
 
 // findRevival describes a call that grants, renews, reports or uses a lease whose end was acknowledged before the call was sent.
@@ -55,29 +59,36 @@ func findRevival(h history) string {
 	return ""
 }
 
-// check returns the anomalies that are needed to explain the history, or else a description of its violation.
-func check(h history, accepted []anomaly) (needed []string, violation string) {
-	revival := findRevival(h)
-	if relaxed := relax(h, accepted); !isLinearizable(relaxed) {
-		return nil, revival + "not linearizable, even with only the calls marked *:" + format(h, shrink(relaxed))
-	}
-	if revival != "" {
-		return nil, revival + "history:" + format(h, nil)
+type verdict struct {
+	Anomalies []string `json:"anomalies,omitempty"` // those that are needed to explain the history
+	Violation string   `json:"violation,omitempty"`
+	Undecided bool     `json:"undecided,omitempty"` // the search, which is exponential at worst, timed out
+}
+
+func check(h history, accepted []anomaly, timeout time.Duration) (v verdict) {
+	deadline, revival, relaxed := time.Now().Add(timeout), findRevival(h), relax(h, accepted)
+	switch found := linearize(relaxed, deadline); {
+	case found == porcupine.Illegal:
+		return verdict{Violation: revival + "not linearizable, even with only the calls marked *:" + format(h, shrink(relaxed, deadline))}
+	case revival != "":
+		return verdict{Violation: revival + "history:" + format(h, nil)}
+	case found == porcupine.Unknown:
+		return verdict{Undecided: true}
 	}
 	for i := len(accepted) - 1; i >= 0; i-- {
-		if fewer := without(accepted, i); isLinearizable(relax(h, fewer)) {
-			accepted = fewer
+		if fewer := without(accepted, i); linearize(relax(h, fewer), deadline) == porcupine.Illegal {
+			v.Anomalies = append(v.Anomalies, accepted[i].name)
 		} else {
-			needed = append(needed, accepted[i].name)
+			accepted = fewer
 		}
 	}
-	return needed, ""
+	return v
 }
 
 // shrink removes the calls that change nothing and that the violation does not need.
-func shrink(h history) history {
+func shrink(h history, deadline time.Time) history {
 	for i := len(h) - 1; i >= 0; i-- {
-		if !h[i].mayChangeState() && !isLinearizable(without(h, i)) {
+		if !h[i].mayChangeState() && linearize(without(h, i), deadline) == porcupine.Illegal {
 			h = without(h, i)
 		}
 	}

@@ -108,9 +108,9 @@ func TestModels(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			var acceptedBy []string
 			for _, name := range strings.Fields(all) {
-				if needed, violation := check(parse(row.history), anomalies[name]); violation == "" {
+				if v := check(parse(row.history), anomalies[name], time.Hour); v.Violation == "" {
 					acceptedBy = append(acceptedBy, name)
-					if got := strings.Join(needed, ", "); got != row.anomaly {
+					if got := strings.Join(v.Anomalies, ", "); got != row.anomaly {
 						t.Errorf("%s needs the anomalies %q, want %q", name, got, row.anomaly)
 					}
 				}
@@ -127,7 +127,7 @@ func TestNoAnomalyExcusesALeaseAfterItsAcknowledgedEnd(t *testing.T) {
 	for _, end := range []string{"resign a/5 ok", "handover a/5 b ok b/6", "campaign b ok b/6", "renew b/6 ok b/6"} {
 		for _, use := range []string{"campaign a ok a/5", "campaign c no a/5", "renew a/5 ok a/5", "get ok a/5", "write a/5 x ok", "handover a/5 c ok c/7"} {
 			for separator, want := range map[string]bool{"; ": true, " & ": false} {
-				if _, violation := check(parse(end+separator+use), everything); (violation != "") != want {
+				if violation := check(parse(end+separator+use), everything, time.Hour).Violation; (violation != "") != want {
 					t.Errorf("%s: got violation %q", end+separator+use, violation)
 				}
 			}
@@ -135,9 +135,23 @@ func TestNoAnomalyExcusesALeaseAfterItsAcknowledgedEnd(t *testing.T) {
 	}
 }
 
+func TestATimeoutIsUndecidedButStillFindsARevival(t *testing.T) {
+	for text, isUndecided := range map[string]bool{"get no": true, "resign a/5 ok; get ok a/5": false} {
+		if v := check(parse(text), nil, 0); v.Undecided != isUndecided || (v.Violation == "") != isUndecided {
+			t.Errorf("%s: got %+v", text, v)
+		}
+	}
+}
+
+func TestManyUnknownCampaignsDoNotHideAViolation(t *testing.T) {
+	if v := check(parse(strings.Repeat("campaign a ?; ", 30)+"get ok b/5"), nil, time.Minute); v.Violation == "" {
+		t.Errorf("got %+v", v)
+	}
+}
+
 func TestAReportMarksTheCallsThatTheViolationNeeds(t *testing.T) {
 	h := parse("campaign a ok a/5; get ok a/5; get no")
-	if _, violation := check(h, nil); !strings.HasSuffix(violation, "\n* "+h[0].String()+"\n  "+h[1].String()+"\n* "+h[2].String()) {
+	if violation := check(h, nil, time.Hour).Violation; !strings.HasSuffix(violation, "\n* "+h[0].String()+"\n  "+h[1].String()+"\n* "+h[2].String()) {
 		t.Error(violation)
 	}
 }

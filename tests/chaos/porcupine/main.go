@@ -15,11 +15,12 @@ import (
 	"time"
 )
 
+const checkTimeout = 20 * time.Second
+
 type result struct {
-	Election  int64          `json:"election"` // numbered from 1, in the order in which they start
-	Calls     map[string]int `json:"calls"`    // by method and outcome
-	Anomalies []string       `json:"anomalies,omitempty"`
-	Violation string         `json:"violation,omitempty"`
+	Election int64          `json:"election"` // numbered from 1, in the order in which they start
+	Calls    map[string]int `json:"calls"`    // by method and outcome
+	verdict
 }
 
 func main() {
@@ -48,7 +49,7 @@ func main() {
 				for _, c := range h {
 					r.Calls[fmt.Sprintf("%s %s", c.method, c.outcome)]++
 				}
-				r.Anomalies, r.Violation = check(h, accepted)
+				r.verdict = check(h, accepted, checkTimeout)
 				if err := json.NewEncoder(os.Stdout).Encode(r); err != nil {
 					log.Fatal(err)
 				}

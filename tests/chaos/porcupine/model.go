@@ -44,7 +44,8 @@ func (e election) apply(c call) (election, bool) {
 		e, leads := e.ledBy(c.reported)
 		return e, leads && c.reported.leader == c.candidate
 	case release:
-		return e.vacated(), e.lease.leader == c.candidate && !e.delivered
+		// Releasing a grant that no call has seen equals omitting it, and would only multiply the search.
+		return e.vacated(), e.lease.leader == c.candidate && e.lease.token != 0 && !e.delivered
 	}
 	e, ok := e.ledBy(c.lease)
 	switch c.method {
