@@ -24,7 +24,7 @@ struct doctor_options {
 
 const struct option options_doctor[] = {
     OPTION(DURATION, struct doctor_options, wait_us, 'w', "wait", "TIME", "0",
-           "Repeat the checks for this long, until all pass and every store node is part of the quorum",
+           "Repeat the checks for this long, until all pass and agents report every store node as up",
            .low = 0, .high = INT64_C(86400) * 1000000),
     OPTION_END(struct doctor_options)};
 
