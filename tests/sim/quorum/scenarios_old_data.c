@@ -124,7 +124,7 @@ void s29_renewal_settles_an_unverified_lease(struct stage *stage)
     EXPECT(stage, stage_said(renewal, EA_OK) && node_admitted(sim, 0) && stage_stands(stage, A, token) == 3);
 }
 
-/* A node restarts with its data. Another is down, or in variant 1 lacks the lease and has a higher floor. */
+/* A node restarts with its data. Another is down, or in variant 1 has a floor that could hide a resignation. */
 void s29_leader_renews_on_a_recovering_node(struct stage *stage)
 {
     uint64_t token = stage_crown(stage, 0, A, TERM_MS);
@@ -139,7 +139,7 @@ void s29_leader_renews_on_a_recovering_node(struct stage *stage)
     stage_run(stage, GRACE_MS);
     const struct ask *renewal = stage_extend(stage, 1, A, TERM_MS, token);
     stage_run(stage, 20);
-    EXPECT(stage, stage_said(renewal, EA_OK));
+    EXPECT(stage, stage_said(renewal, stage->variant == 0 ? EA_OK : EA_UNAVAILABLE));
 }
 
 /* One of five nodes misses a resignation, and another restarts. The remaining three prove the end. */
@@ -161,6 +161,22 @@ void s29_ready_node_missed_a_resignation(struct stage *stage)
     stage_restart(stage, 0, MEMORY_EMPTY);
     stage_run(stage, GRACE_MS);
     EXPECT(stage, node_admitted(sim, 0) && stage_stands(stage, A, token) == 1);
+}
+
+/* B's failed claim on node 1 has the same token as A's lease on the other nodes, and a newer owner. */
+void s29_rival_claim_has_the_same_token(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    uint64_t token = stage_crown(stage, 0, A, TERM_MS);
+    agent_crash(sim, 0);
+    struct keys *keys = &sim->nodes[1].memory.keys[0];
+    keys->lease = keys->grant.name = B;
+    keys->grant.claim.owner.clock++;
+    stage_restart(stage, 0, MEMORY_EMPTY);
+    stage_run(stage, GRACE_MS);
+    const struct ask *campaign = stage_campaign(stage, 1, B, LONG_MS, 0);
+    stage_run(stage, TIMEOUT_MS);
+    EXPECT(stage, !stage_elected(campaign) && stage_stands(stage, B, token) == 1);
 }
 
 /* A leader resigns while a node is down. Both other nodes confirm that, so the node need not wait. */

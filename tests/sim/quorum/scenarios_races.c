@@ -131,3 +131,22 @@ void s30_renewal_keeps_a_separated_token(struct stage *stage)
     stage_run(stage, 20);
     EXPECT(stage, stage_said(renewal, EA_OK) && stage_stands(stage, L, token) == sim->n_nodes);
 }
+
+/* A's claim has reached node 2, and can still reach node 0 once B's lease there has ended (I8). */
+void s30_claim_can_follow_a_late_resignation(struct stage *stage)
+{
+    uint64_t token = stage_crown(stage, 0, B, LONG_MS);
+    stage_hold(stage, 0, 0);
+    (void)stage_resign(stage, 0, B, token);
+    stage_run(stage, 10);
+    const struct ask *first = stage_campaign(stage, 0, A, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_hold(stage, 0, 1);
+    stage_run(stage, 10);
+    const struct ask *second = stage_campaign(stage, 1, A, LONG_MS, 0);
+    stage_run(stage, 20);
+    network_release(stage->sim, 0, 0);
+    stage_run(stage, TIMEOUT_MS);
+    EXPECT(stage,
+           stage_elected(first) && (!stage_elected(second) || second->result.token == first->result.token));
+}

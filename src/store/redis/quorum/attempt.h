@@ -365,3 +365,10 @@ static inline bool slot_has_result(const struct attempt *a, const struct attempt
     return slot_is_current(a, s) && s->result != QUORUM_FAILED && s->result != QUORUM_DROPPED &&
            s->result != QUORUM_LOST;
 }
+
+/* A token alone does not identify a grant, because a losing candidate can have claimed the same one elsewhere. */
+static inline bool slot_holds(const struct attempt *a, const struct attempt_slot *s, uint64_t name,
+                              uint64_t token)
+{
+    return slot_has_result(a, s) && token != 0 && s->seen.token == token && s->name_hash == name;
+}

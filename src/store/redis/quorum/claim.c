@@ -9,15 +9,8 @@
 /* Returns true if this node has accepted another attempt's claim for `token`, or could still accept it. */
 static bool may_accept_token(const struct attempt_slot *s, uint64_t token)
 {
-    if (s->has_own_lease && s->expect.token == token) {
-        return true;
-    }
-    /*
-     * A node rejects the claim if another candidate holds the lease there. Rely on that only if the other
-     * lease has a token. A lease without a token could be rolled back before the claim arrives.
-     */
-    bool held_by_other = s->name_hash != 0 && !s->has_own_lease && s->committed;
-    return !held_by_other && !s->was_recovering && s->fence < token;
+    /* Another candidate's lease does not rule that out, because it can end before the claim arrives. */
+    return (s->has_own_lease && s->expect.token == token) || (!s->was_recovering && s->fence < token);
 }
 
 /*

@@ -96,13 +96,14 @@ static bool is_stale(const struct quorum *q, const struct attempt *a, const stru
 
 const char leader_reason_unknown[] = "a lease is on too few Redis nodes to verify it; retry after it expires";
 
-bool leader_is_verified(const struct quorum *q, const struct attempt *a, uint64_t token)
+bool leader_is_verified(const struct quorum *q, const struct attempt *a, const struct attempt_slot *like,
+                        uint64_t token)
 {
     unsigned holding = 0;
     unsigned ready = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        bool holds = slot_has_result(a, s) && token != 0 && s->seen.token == token;
+        bool holds = s->result == like->result && slot_holds(a, s, like->name_hash, token);
         holding += holds ? 1 : 0;
         ready += holds && (!s->was_recovering || q->faults.read_old_data) ? 1 : 0;
     }
@@ -142,9 +143,9 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
     }
     if (max_count >= q->majority) {
         HOLDS(q, I26, *token != 0);
-        return leader_is_verified(q, a, *token) ? LEADER_CONFIRMED
-               : attempt_pending(q, a) > 0      ? LEADER_PENDING
-                                                : LEADER_UNVERIFIABLE;
+        return leader_is_verified(q, a, s, *token) ? LEADER_CONFIRMED
+               : attempt_pending(q, a) > 0         ? LEADER_PENDING
+                                                   : LEADER_UNVERIFIABLE;
     }
     /*
      * A failed claim can leave a higher token on one node for the whole lease. If the fastest nodes keep

@@ -243,7 +243,7 @@ static bool held_by_other(struct quorum *q, struct attempt *a, const struct atte
         !latest->committed) {
         return false;
     }
-    if (!leader_is_verified(q, a, latest->seen.token) || is_superseded(q, a, latest->seen.token)) {
+    if (!leader_is_verified(q, a, latest, latest->seen.token) || is_superseded(q, a, latest->seen.token)) {
         return false;
     }
     uint64_t token = 0;

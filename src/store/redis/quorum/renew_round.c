@@ -115,18 +115,19 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
 
 /*
  * Returns true if a recovering node counts for `token`, although its data may be old (I4). No node may show a
- * later token. Only a client that has sent this token can do without a node that is unreachable, has lost the
- * lease, or whose floor hides its fence.
+ * later token, or a floor that could hide one. Only a client that has sent this token can do without a node
+ * that is unreachable, or is recovering without the lease.
  */
 static bool is_corroborated(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
     bool is_latest = true;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        bool has_state = slot_has_result(a, s) && s->result != QUORUM_RECOVERING;
-        bool is_later = s->seen.token > token || s->fence > max_u64(token, q->nodes[i].floor);
-        bool agrees = has_state && (s->seen.token == token || (!is_later && s->fence <= token));
-        is_latest &= agrees || (token == a->request->token && (has_state ? !is_later : !s->in_flight));
+        bool agrees =
+            s->seen.token == token ? s->result == QUORUM_OK : max_u64(s->seen.token, s->fence) <= token;
+        is_latest &= slot_has_result(a, s) && s->result != QUORUM_RECOVERING
+                         ? agrees
+                         : !s->in_flight && token == a->request->token;
     }
     return is_latest || q->faults.renew_old_data || q->faults.adopt_old_data;
 }

@@ -117,11 +117,12 @@ static void restore_record(struct quorum *q, struct attempt *a, struct attempt_s
     struct restore *restore = restore_of(a);
     unsigned node = s->cmd.node;
     s->seen = (struct quorum_claim){reply->token, reply->owner};
+    s->name_hash = attempt_hash_name(q, reply->name);
     restore->holder_lengths[node] = (uint8_t)reply->name.n;
     memcpy(&restore->holders[(size_t)node * NAME_BYTES_MAX], reply->name.p, reply->name.n);
 }
 
-/* A summary of the nodes' replies, with respect to one token. */
+/* A summary of the nodes' replies, with respect to one grant. */
 struct restore_counts {
     unsigned replied;
     unsigned ready;   /* nodes that replied and are not recovering */
@@ -132,7 +133,8 @@ struct restore_counts {
     int64_t left_ms;       /* the longest remaining TTL among the nodes with the token */
 };
 
-static struct restore_counts count_replies(const struct quorum *q, const struct attempt *a, uint64_t token)
+static struct restore_counts count_replies(const struct quorum *q, const struct attempt *a, struct str name,
+                                           uint64_t token)
 {
     struct restore_counts counts = {0};
     for (unsigned i = 0; i < q->n; i++) {
@@ -140,7 +142,7 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
         if (!slot_has_result(a, s)) {
             continue;
         }
-        bool holds = token != 0 && s->seen.token == token;
+        bool holds = slot_holds(a, s, attempt_hash_name(q, name), token);
         counts.replied++;
         counts.ready += s->was_recovering ? 0 : 1;
         counts.holding += holds ? 1 : 0;
@@ -193,7 +195,7 @@ static void copy_grant(struct quorum *q, struct attempt *a, const struct known_l
     bool is_known = known != NULL && known->claim.token == a->claim.token;
     int64_t valid_ms = is_known ? mono_sub(known->valid_until, q->now.mono) / 1000 : 0;
     int64_t guaranteed_ms = is_known ? valid_ms + lease_drift_us(valid_ms) / 1000 : 1;
-    int64_t left_ms = max_i64(count_replies(q, a, a->claim.token).left_ms, guaranteed_ms);
+    int64_t left_ms = max_i64(count_replies(q, a, a->names.candidate, a->claim.token).left_ms, guaranteed_ms);
     a->term_ms = left_ms < INT32_MAX ? (int32_t)left_ms : INT32_MAX; /* another program can set any TTL */
     for (unsigned i = 0; i < q->n; i++) {
         struct attempt_slot *s = &a->slots[i];
@@ -222,27 +224,30 @@ static bool remove_grant(struct quorum *q, struct attempt *a)
 
 /* --- Deciding --- */
 
-/* Sets a->claim and the candidate to the verified grant, or else to the highest one, with its newest owner. */
-static void choose_grant(struct quorum *q, struct attempt *a)
+/* Selects the verified grant and returns true, or else selects the highest one. Takes its newest owner. */
+static bool choose_grant(struct quorum *q, struct attempt *a)
 {
     const struct restore *restore = restore_of(a);
+    bool has_verified = false;
     for (unsigned i = 0; i < q->n; i++) {
-        struct quorum_claim seen = a->slots[i].seen;
-        bool is_higher = seen.token > a->claim.token && !leader_is_verified(q, a, a->claim.token);
-        bool is_better = seen.token == a->claim.token ? quorum_owner_cmp(seen.owner, a->claim.owner) > 0
-                                                      : is_higher || leader_is_verified(q, a, seen.token);
-        if (slot_is_current(a, &a->slots[i]) && is_better) {
-            a->claim = seen;
+        const struct attempt_slot *s = &a->slots[i];
+        bool is_verified = leader_is_verified(q, a, s, s->seen.token);
+        bool is_better = has_verified ? is_verified && quorum_owner_cmp(s->seen.owner, a->claim.owner) > 0
+                                      : is_verified || s->seen.token > a->claim.token;
+        if (slot_is_current(a, s) && is_better) {
+            has_verified = is_verified;
+            a->claim = s->seen;
             attempt_set_candidate(
                 q, a, str_from(&restore->holders[(size_t)i * NAME_BYTES_MAX], restore->holder_lengths[i]));
         }
     }
+    return has_verified;
 }
 
 /* Copies the grant that this agent remembers, if all nodes replied and none can know a later one (I19). */
 static bool restore_from_memory(struct quorum *q, struct attempt *a, const struct known_lease *known)
 {
-    struct restore_counts counts = count_replies(q, a, known->claim.token);
+    struct restore_counts counts = count_replies(q, a, known->names.candidate, known->claim.token);
     if (counts.replied < q->n || counts.may_know_later || a->claim.token > known->claim.token) {
         return false;
     }
@@ -257,21 +262,21 @@ static bool restore_from_memory(struct quorum *q, struct attempt *a, const struc
 /* Applies the cases at the top of this file. Returns why the recovering nodes must wait, or NULL. */
 static const char *decide(struct quorum *q, struct attempt *a)
 {
-    struct restore_counts counts = count_replies(q, a, 0);
+    struct restore_counts counts = count_replies(q, a, STR(""), 0);
     if ((counts.replied < q->n && counts.ready < q->recovery_quorum) ||
         restore_of(a)->node_generation != q->node_generation) {
         return resync_cause_failed; /* the replies can miss the active lease, or predate a loss of data */
     }
-    choose_grant(q, a);
+    bool is_verified = choose_grant(q, a);
     const struct known_lease *known = known_leases_find(q, &a->names);
     if ((known != NULL && restore_from_memory(q, a, known)) || a->claim.token == 0) {
         return NULL;
     }
-    if (leader_is_verified(q, a, a->claim.token)) {
+    if (is_verified) {
         copy_grant(q, a, known);
         return NULL;
     }
-    bool has_ended = count_replies(q, a, a->claim.token).ready_fenced >= q->majority;
+    bool has_ended = count_replies(q, a, a->names.candidate, a->claim.token).ready_fenced >= q->majority;
     bool is_clear = (has_ended || q->faults.remove_unverified) && remove_grant(q, a);
     return has_ended && is_clear ? NULL : cause_unverified;
 }
@@ -283,7 +288,7 @@ static void update_known_lease(struct quorum *q, const struct attempt *a, uint32
     if (known == NULL || restore_of(a)->cause == resync_cause_failed) {
         return;
     }
-    struct restore_counts counts = count_replies(q, a, known->claim.token);
+    struct restore_counts counts = count_replies(q, a, known->names.candidate, known->claim.token);
     bool is_absent = counts.holding == 0 || counts.ready - counts.ready_holding >= q->majority;
     if (counts.may_know_later && is_absent) {
         known_leases_remove(q, &a->names, known->names.candidate);
@@ -299,8 +304,9 @@ static void finish(struct quorum *q, struct attempt *a)
     uint32_t missing_nodes = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        bool holds = slot_is_current(a, s) &&
-                     (s->cmd.verb == QUORUM_REPAIR ? s->repair_accepted : s->seen.token == a->claim.token);
+        bool holds = slot_is_current(a, s) && s->cmd.verb == QUORUM_REPAIR
+                         ? s->repair_accepted
+                         : slot_holds(a, s, attempt_hash_name(q, a->names.candidate), a->claim.token);
         missing_nodes |= holds ? 0 : UINT32_C(1) << i;
         /* A ready node may reject the copy, because it is already part of the quorum. */
         if (restore->cause == NULL && s->was_recovering) {
