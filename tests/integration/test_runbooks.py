@@ -26,8 +26,14 @@ RUNBOOKS = sections("docs/operations/runbooks.md")
 CONNECT, *CHECKS = RUNBOOKS["Connect and check"]
 PREFIX = "election.ela"
 EXEC = ["election-agent", "exec", "--"]
-WORKER = ["electctl", "run", "scheduler", "--restart", "--", "sh", "-c", "echo scheduling with token $ELECTION_TOKEN; exec sleep 3600"]
+WORKER = ["electctl", "run", "scheduler", "--restart", "--", "sh", "-c", "echo scheduling with token $ELECTION_TOKEN in process $$; exec sleep 3600"]
 CRON_JOB = Step("electctl run report --schedule '0 2 * * *' -- true", "...")
+# The tutorial's loop prints nothing when it ends.
+REPORT_STOP = """
+def schedule(lease, work=schedule):
+    work(lease)
+    print(f"stopped with token {lease.fencing_token}", flush=True)
+"""
 
 
 def start_replica(command: list[str], directory: pathlib.Path, env: dict[str, str], url: str) -> Program:
@@ -53,6 +59,8 @@ class Shop:
         self.env = installed_environment(directory)
         self.replicas: dict[str, Program] = {}
         save_python_files(TUTORIAL, directory)
+        with open(directory / "scheduler.py", "a") as scheduler:
+            scheduler.write(REPORT_STOP)
         for tool in "pg_dump", "pg_restore", "psql":  # of the server's version
             (directory / tool).symlink_to(program(tool))
         self.shell = Shell(directory, self.env, {URL: database.url(), "postgres://app@db/staging": database.url("staging")},
@@ -100,6 +108,12 @@ class Shop:
         election = self.election()
         assert election["leader"] == "maintenance" and minutes - 2 < int(election["expires_in"]) / 60000 <= minutes
         assert max(tokens_of(*self.replicas.values())) < int(election["token"])
+        wait_for(lambda: all(map(self.has_stopped_work, self.replicas.values())), "the work to stop")
+
+    def has_stopped_work(self, replica: Program) -> bool:
+        if self.is_direct:
+            return not any(pathlib.Path("/proc", pid).exists() for pid in re.findall(r"in process (\d+)", replica.output))
+        return all(f"stopped with token {token}" in replica.output for token in tokens_of(replica))
 
     def wait_for_work(self) -> str:
         """Returns the host that works with the current lease's token."""
@@ -185,13 +199,18 @@ def test_restore_a_backup_and_wait_out_the_hold_off(shop: Shop) -> None:
     token = int(shop.election()["token"])
     shop.shell.follow(dump)
     shop.database.sql("DROP TABLE orders")
-    shop.shell.follow(*restore, *time_left)
+    before_restore = shop.clock.monotonic()
+    shop.shell.follow(*restore)
     shop.wait_out_hold_off()
+    assert shop.clock.monotonic() - before_restore >= TERM_S
     shop.shell.follow(leader)
     assert min(tokens_of(*shop.replicas.values())) > token and shop.database.sql("SELECT id FROM orders") == "1"
 
     stop, _, hold_off_is_pending, _ = restore
     shop.shell.follow(stop, start_hold_off, hold_off_is_pending)
+    # A hold-off that begins in the future cannot end before a slow machine has shown it.
+    shop.database.sql("INSERT INTO election.ela_epoch VALUES (true, gen_random_uuid(), pg_current_xact_id(), now() + interval '30 min')")
+    shop.shell.follow(*time_left)
 
 
 @pytest.mark.thorough
