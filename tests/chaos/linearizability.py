@@ -27,6 +27,7 @@ from harness.program import BUILD, NotYet, Program  # noqa: E402
 
 METHODS = ("campaign", "renew", "resign", "handover", "get-leader", "write-checkpoint", "read-checkpoint")
 JITTER_MS = (0, 2, 5, 15)
+EXTRA_CYCLES = 3  # of faults, while no history that spans one has been decided
 SHORTEST_FAULT_S = 0.05
 LONGEST_FAULT_S = 4.0  # longer than every store's operation timeout
 
@@ -34,7 +35,7 @@ LONGEST_FAULT_S = 4.0  # longer than every store's operation timeout
 def go(*arguments: str) -> None:
     """Unlike sdk.execute(), this can download modules."""
     subprocess.run([sdk.go(), *arguments], cwd=HERE / "porcupine", env={**os.environ, "GOWORK": "off", "GOFLAGS": "-buildvcs=false"},
-                   check=True, timeout=500)
+                   check=True, timeout=240)
 
 
 @functools.cache
@@ -67,6 +68,11 @@ class Checker(Program):
         checked = (result for result in self.results if result["election"] > after_election and "undecided" not in result)
         return sum((collections.Counter(result["calls"]) for result in checked), collections.Counter())
 
+    def unknown_outcomes(self) -> int:
+        """Counts only decided histories. An unknown outcome shows that its history spans a fault."""
+        calls = self.calls()
+        return sum(calls[f"{method} unknown"] for method in METHODS)
+
     def wait_for_history(self) -> None:
         count = len(self.results)
         self.wait_for(lambda: len(self.results) > count, "another history", 30)
@@ -83,7 +89,7 @@ class Checker(Program):
 
     def summary(self) -> str:
         calls = self.calls()
-        unknown = sum(calls[f"{method} unknown"] for method in METHODS)
+        unknown = self.unknown_outcomes()
         undecided = sum("undecided" in result for result in self.results)
         anomalies = collections.Counter(name for result in self.results for name in result.get("anomalies", []))
         return (f"{len(self.results)} histories ({undecided} undecided), {calls.total()} calls, {unknown} unknown outcomes, {len(self.violations())} violations"
@@ -129,6 +135,7 @@ def run_round(store: type[Deployment], seed: int, seconds: float, elections: int
     rng = random.Random(seed)
     with checking(store, seed, elections) as (deployment, checker):
         end = time.monotonic() + seconds
+        extra_cycles = 0
         while True:
             for fault in stall_link, reset_link, store.restart_agent, store.restart_store:
                 vary_jitter(deployment, rng)
@@ -139,7 +146,11 @@ def run_round(store: type[Deployment], seed: int, seconds: float, elections: int
                 deployment.wait_until_ready()
             checker.wait_for_coverage()
             if time.monotonic() >= end:
-                return checker
+                if checker.unknown_outcomes() or checker.violations() or extra_cycles == EXTRA_CYCLES:
+                    break
+                extra_cycles += 1
+    assert checker.unknown_outcomes() or checker.violations(), f"no history that spans a fault was decided: {checker.summary()}"
+    return checker
 
 
 def main() -> int:
@@ -163,7 +174,7 @@ def main() -> int:
             print(checker.output, *checker.violations(), sep="\n")
         print(f"{store}: {checker.summary()}", flush=True)
     print(f"{len(options.stores) - failed - skipped} passed, {failed} failed, {skipped} skipped")
-    return int(failed > 0)
+    return int(failed > 0 or skipped == len(options.stores))
 
 
 if __name__ == "__main__":
