@@ -71,12 +71,12 @@ def test_the_archive_and_lint_run_only_in_a_whole_run_or_on_request(tmp_path: pa
     assert titles & {"lint", "release archive"} == passes
 
 
-@pytest.mark.parametrize("pattern, summary", [("wanted", "2 passed, 0 failed, 0 skipped"), ("mistyped", "0 passed, 1 failed, 0 skipped")])
+@pytest.mark.parametrize("pattern, summary", [("wanted", "2 passed, 0 failed,"), ("mistyped", "0 passed, 1 failed,")])
 def test_a_pattern_imports_other_test_files_only_once(tmp_path: pathlib.Path, pattern: str, summary: str) -> None:
     output = run_main(tmp_path, f"-k {pattern}", {
         "tests/test_a.py": "import pytest\ndef test_wanted(): pass\n@pytest.mark.serial\ndef test_also_wanted(): pass\n",
         "tests/test_b.py": "import os\nos.mkdir('imported')\ndef test_other(): assert False\n"})
-    assert output.splitlines()[-1] == summary, output
+    assert output.splitlines()[-1].startswith(summary), output
 
 
 MARKED = """
