@@ -131,6 +131,9 @@ static void check_grant(struct qsim *sim, struct ask *ask)
 
 static void note_end(struct qsim *sim, const struct ask *ask)
 {
+    if (sim->replicated && ask->question.version.by != 0) {
+        return; /* no client learns of an agent's release, which the other primary has not seen */
+    }
     struct grant *grant = grant_find(&sim->facts[ask->question.election], ask->question.token);
     if (ask->result.err == EA_OK && ask->question.token != 0 && grant != NULL && grant->ended_at > sim->now) {
         grant->ended_at = sim->now;

@@ -179,6 +179,23 @@ void s29_rival_claim_has_the_same_token(struct stage *stage)
     EXPECT(stage, !stage_elected(campaign) && stage_stands(stage, B, token) == 1);
 }
 
+/* Failed renewals have extended the resigned lease on nodes 0 and 2, so it outlasts the longest term. */
+void s29_old_lease_outlasts_the_wait(struct stage *stage)
+{
+    int64_t granted_at;
+    (void)replace_leader_unseen(stage, B, &granted_at);
+    stage_restart(stage, 0, MEMORY_OLD);
+    stage_run(stage, GRACE_MS);
+    for (unsigned node = 0; node <= 2; node += 2) {
+        struct keys *keys = &stage->sim->nodes[node].memory.keys[0];
+        keys->lease_expires_ms = keys->grant.expires_ms = node_ms(stage->sim, node) + TERM_MS;
+    }
+    stage_run(stage, TERM_MS - TIMEOUT_MS);
+    EXPECT(stage, !node_admitted(stage->sim, 0));
+    stage_run(stage, GRACE_MS);
+    EXPECT(stage, node_admitted(stage->sim, 0));
+}
+
 /* A leader resigns while a node is down. Both other nodes confirm that, so the node need not wait. */
 void s29_node_missed_a_resignation(struct stage *stage)
 {

@@ -25,6 +25,8 @@
 
 static const char cause_unverified[] =
     "a lease is on too few ready nodes to verify it, and must be renewed or expire";
+const char resync_cause_old_grant[] =
+    "it has a lease that the ready nodes cannot verify, and that must be renewed or expire";
 static const char cause_rejected[] = "the node did not accept an active lease";
 
 /*
@@ -207,21 +209,6 @@ static void copy_grant(struct quorum *q, struct attempt *a, const struct known_l
     }
 }
 
-/* Removes the grant a->claim from the recovering nodes. Returns true if none of them had any grant. */
-static bool remove_grant(struct quorum *q, struct attempt *a)
-{
-    bool is_clear = true;
-    for (unsigned i = 0; i < q->n; i++) {
-        struct attempt_slot *s = &a->slots[i];
-        uint64_t token = slot_is_current(a, s) && s->was_recovering ? s->seen.token : 0;
-        is_clear &= token == 0;
-        if (token == a->claim.token) {
-            send_write(q, a, s, QUORUM_UNDO);
-        }
-    }
-    return is_clear;
-}
-
 /* --- Deciding --- */
 
 /* Selects the verified grant and returns true, or else selects the highest one. Takes its newest owner. */
@@ -277,8 +264,16 @@ static const char *decide(struct quorum *q, struct attempt *a)
         return NULL;
     }
     bool has_ended = count_replies(q, a, a->names.candidate, a->claim.token).ready_fenced >= q->majority;
-    bool is_clear = (has_ended || q->faults.remove_unverified) && remove_grant(q, a);
-    return has_ended && is_clear ? NULL : cause_unverified;
+    const char *cause = has_ended ? NULL : cause_unverified;
+    for (unsigned i = 0; i < q->n; i++) {
+        struct attempt_slot *s = &a->slots[i];
+        uint64_t token = slot_is_current(a, s) && s->was_recovering ? s->seen.token : 0;
+        cause = token != 0 ? resync_cause_old_grant : cause; /* the next read confirms a removal */
+        if (token == a->claim.token && (has_ended || q->faults.remove_unverified)) {
+            send_write(q, a, s, QUORUM_UNDO);
+        }
+    }
+    return cause;
 }
 
 /* Records which nodes still lack the lease that this agent remembers, or forgets it if it has ended. */

@@ -22,11 +22,13 @@ const char resync_cause_failed[] = "a node failed or timed out while active leas
  * Returns true if the scan for this node can start. The scan waits for one operation timeout after the
  * recovery began. During that time, an operation could still win a lease with a reply from before the data
  * loss, and the scan could miss that lease. If another agent started the recovery, this agent also waits for
- * takeover_delay_us, so that the other agent normally does the scan.
+ * takeover_delay_us, but at most the longest term, so that the other agent normally does the scan.
  */
 static bool may_start(const struct quorum *q, const struct node *node)
 {
-    int64_t us = q->options.operation_timeout_ms * 1000 + (node->wrote_nonce ? 0 : node->takeover_delay_us);
+    int64_t delay_us =
+        node->takeover_delay_us < node->wait_ms * 1000 ? node->takeover_delay_us : node->wait_ms * 1000;
+    int64_t us = q->options.operation_timeout_ms * 1000 + (node->wrote_nonce ? 0 : delay_us);
     return mono_sub(q->now.mono, node->recovering_since) >= us;
 }
 
@@ -80,7 +82,8 @@ static void finish(struct quorum *q)
         struct node *node = &q->nodes[i];
         if (node_state(node) == QUORUM_NODE_RECOVERING && node->resync_nonce == node->marker.nonce) {
             node->is_resynced = resync->cause == NULL;
-            node->wait_cause = resync->cause;
+            bool is_open = node->wait_cause == resync_cause_old_grant && resync->cause == resync_cause_failed;
+            node->wait_cause = is_open ? node->wait_cause : resync->cause;
         }
     }
 }
@@ -129,7 +132,7 @@ void resync_handle_page(struct quorum *q, const struct quorum_reply *reply)
 void resync_restore_done(struct quorum *q, const char *cause)
 {
     struct resync *resync = &q->resync;
-    resync->cause = resync->cause != NULL ? resync->cause : cause;
+    resync->cause = resync->cause == NULL || cause == resync_cause_old_grant ? cause : resync->cause;
     if (--resync->n_pending == 0) {
         scan_next_page(q);
     }
