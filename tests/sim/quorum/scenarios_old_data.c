@@ -196,6 +196,24 @@ void s29_old_lease_outlasts_the_wait(struct stage *stage)
     EXPECT(stage, node_admitted(stage->sim, 0));
 }
 
+/* All nodes restart with their data. Node 2 has missed the grant, or has a later fence, or has an earlier grant. */
+void s29_all_restart_and_one_lacks_the_lease(struct stage *stage)
+{
+    enum { MISSED, LATER_FENCE, EARLIER_GRANT };
+    struct qsim *sim = stage->sim;
+    uint64_t token = stage_crown(stage, 0, A, TERM_MS);
+    agent_crash(sim, 0);
+    struct keys *keys = &sim->nodes[2].memory.keys[0];
+    keys->fence = keys->grant.claim.token = stage->variant == LATER_FENCE ? token + 1 : token - 1;
+    keys->lease = stage->variant == EARLIER_GRANT ? A : NOBODY;
+    for (unsigned node = 0; node < sim->n_nodes; node++) {
+        stage_restart(stage, node, MEMORY_KEPT);
+    }
+    stage_run(stage, GRACE_MS);
+    bool is_copied = stage->variant == MISSED;
+    EXPECT(stage, node_admitted(sim, 2) == is_copied && (stage_stands(stage, A, token) == 3) == is_copied);
+}
+
 /* A leader resigns while a node is down. Both other nodes confirm that, so the node need not wait. */
 void s29_node_missed_a_resignation(struct stage *stage)
 {

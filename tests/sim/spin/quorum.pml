@@ -142,6 +142,8 @@ inline resign() {
 
 #define KNOWS_LATER(i) (!HOLDS(i) && (node[i].fence > t || (READY(i) && low[i] > t)))
 #define FENCED(i)      (READY(i) && node[i].name == 0 && REJECTS(i))
+#define DISPUTES(i)    (KNOWS_LATER(i) || (!HOLDS(i) && node[i].token != 0))
+#define UNDISPUTED     (COUNT(READY) < 2 && COUNT(HOLDS) >= 2 && COUNT(DISPUTES) == 0)
 #define LASTS(i)       (HOLDS(i) && node[i].lasts)
 
 inline copy_grant() {
@@ -170,7 +172,7 @@ inline restore() {
         choose_grant();
         if
         :: t == 0
-        :: t != 0 && RULE(I16_COPY_ONLY_IF_VERIFIED, VERIFIED) -> copy_grant()
+        :: t != 0 && RULE(I16_COPY_ONLY_IF_VERIFIED, VERIFIED || UNDISPUTED) -> copy_grant()
         :: else ->
             ok = RULE(I17_WAIT_IF_UNVERIFIED, false);
             EACH(i) {

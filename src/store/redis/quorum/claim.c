@@ -55,9 +55,7 @@ enum absence_proof claim_prove_grants_absent(const struct quorum *q, const struc
         const struct attempt_slot *s = &a->slots[i];
         if (slot_is_current(a, s) && s->result == QUORUM_OK && s->seen.token > a->resigned_token) {
             enum absence_proof proof = prove_absent(q, a, s->seen.token);
-            if (proof > worst) {
-                worst = proof;
-            }
+            worst = proof > worst ? proof : worst;
         }
     }
     return worst;

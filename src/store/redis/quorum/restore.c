@@ -6,7 +6,8 @@
  * A restore reads all nodes, and the first matching case applies:
  *
  *  1. This agent remembers an unexpired grant, and no node can know a later one. It is copied (I19).
- *  2. A majority of ready nodes, or every node, holds one grant. It is copied (I16).
+ *  2. A majority of ready nodes, or every node, holds one grant. It is copied (I16). While a majority is
+ *     recovering, any majority suffices if all other nodes have neither a grant nor a later token.
  *  3. No node holds a grant, so there is nothing to restore.
  *  4. A majority of ready nodes has no lease and rejects the highest token. That grant has ended, and is
  *     removed from the recovering nodes (I17).
@@ -29,10 +30,7 @@ const char resync_cause_old_grant[] =
     "it has a lease that the ready nodes cannot verify, and that must be renewed or expire";
 static const char cause_rejected[] = "the node did not accept an active lease";
 
-/*
- * One restore in progress: the internal request that drives it, and the lease holders that the nodes
- * reported.
- */
+/* One restore in progress, with the internal request that drives it. */
 struct restore {
     struct election_request request;
     struct quorum *q;
@@ -129,6 +127,7 @@ struct restore_counts {
     unsigned replied;
     unsigned ready;   /* nodes that replied and are not recovering */
     unsigned holding; /* nodes that hold the lease with this token */
+    unsigned without_grant;
     unsigned ready_holding;
     unsigned ready_fenced; /* ready nodes that have no lease and reject the token */
     bool may_know_later;   /* a node lacks the lease and reports a higher token */
@@ -148,6 +147,7 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
         counts.replied++;
         counts.ready += s->was_recovering ? 0 : 1;
         counts.holding += holds ? 1 : 0;
+        counts.without_grant += s->seen.token == 0 ? 1 : 0;
         counts.ready_holding += holds && !s->was_recovering ? 1 : 0;
         bool is_vacant = s->was_recovering ? q->faults.trust_old_fence && !holds : s->result == QUORUM_NONE;
         counts.ready_fenced += is_vacant && s->fence > token ? 1 : 0;
@@ -259,11 +259,13 @@ static const char *decide(struct quorum *q, struct attempt *a)
     if ((known != NULL && restore_from_memory(q, a, known)) || a->claim.token == 0) {
         return NULL;
     }
-    if (is_verified) {
+    counts = count_replies(q, a, a->names.candidate, a->claim.token);
+    bool is_undisputed = counts.holding + counts.without_grant == q->n && !counts.may_know_later;
+    if (is_verified || (counts.ready < q->majority && counts.holding >= q->majority && is_undisputed)) {
         copy_grant(q, a, known);
         return NULL;
     }
-    bool has_ended = count_replies(q, a, a->names.candidate, a->claim.token).ready_fenced >= q->majority;
+    bool has_ended = counts.ready_fenced >= q->majority;
     const char *cause = has_ended ? NULL : cause_unverified;
     for (unsigned i = 0; i < q->n; i++) {
         struct attempt_slot *s = &a->slots[i];
