@@ -142,11 +142,14 @@ def test_pgbouncer_recipe_keeps_leases_through_a_restart(primary, on, clock):  #
         assert "ok: " + f"127.0.0.1:{pooler.port}: PgBouncer retries a failed login after 1000 ms" in findings(pooler.url())
         token = campaign(agent, "other", "a", 15000)[1]["token"]
         primary.shut_down()
-        clock.wait_for(lambda: says(agent, "server_login_retry"), "PgBouncer to fail a login")
+        # The agent reports this 5 s later if PgBouncer has queued its query. An outage that long can end a lease of 15 s.
+        clock.wait_for(lambda: "server_login_retry" in pooler.output, "PgBouncer to fail a login")
         before = renewed(primary.start())
         clock.wait_for(lambda: clock.call(renews, agent, "other", token, 15000), "the agent to renew", 15)
         clock.wait_for(lambda: renewed(primary) != before, "electctl to renew", 15)
         assert leader.running() and leader.output.count("started") == 1
+        primary.shut_down()
+        clock.wait_for(lambda: says(agent, "server_login_retry"), "the agent to report the failed login")
 
 
 def test_doctor_reports_the_default_login_retry_of_pgbouncer(postgres, prefix):  # noqa: F811
