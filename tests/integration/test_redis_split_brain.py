@@ -158,3 +158,14 @@ def test_a_node_waits_for_an_unverified_lease_and_the_log_gives_the_reason(nodes
     clock.wait_for(lambda: clock.call(extend, second, "job", "alice", TERM, token=token)[0] == 200, "a renewal")
     wait_until_up(clock, second, links)
     assert nodes[0].call("GET", GRANT).startswith(token)
+
+
+def test_an_agent_takes_over_a_recovery_and_the_log_explains_the_wait(nodes, start_agent, clock):
+    first = start_agent("first", nodes)
+    token = elect(first, "alice", stored_on=nodes)
+    nodes[0].call("FLUSHALL")
+    clock.wait_for(lambda: nodes[0].call("HGET", "ela/info/node", "marker"), "the recovery to begin")
+    first.stop()
+    second = start_agent("second", nodes)
+    assert says(second, "cannot rejoin yet: another thread or process started its recovery")
+    assert nodes[0].call("GET", GRANT).startswith(token)

@@ -332,7 +332,7 @@ static void run_look(struct call *call)
     const struct quorum_command *c = call->c;
     struct quorum_reply *r = call->r;
     bool final = quorum_marker_matches(&call->self->memory.marker, call->flight->conn->hello.run_id, 0);
-    if (call->keys->lease == NOBODY ||
+    if (call->keys->lease == NOBODY || (call->t == NULL && call->amnesiac) ||
         (c->exact && !final && call->sim->mutation != MUTATION_LOOK_IN_RECOVERY)) {
         r->result = call->amnesiac ? QUORUM_RECOVERING : QUORUM_MISSING;
     } else if (call->keys->lease != call->flight->candidate) {
@@ -340,7 +340,7 @@ static void run_look(struct call *call)
         r->left_ms = call->keys->lease_expires_ms - call->now_ms;
         reply_holder(call);
     } else if (call->t == NULL) {
-        r->result = call->amnesiac ? QUORUM_RECOVERING : QUORUM_UNCOMMITTED;
+        r->result = QUORUM_UNCOMMITTED;
     } else {
         struct quorum_claim claim = call->t->claim;
         if (quorum_owner_cmp(c->owner, claim.owner) > 0 || call->sim->mutation == MUTATION_OWNER_GOES_BACK) {

@@ -3,6 +3,7 @@
  * Scenario 31: a recovering node waits for its checkpoints and options.
  */
 #include "stage.h"
+#include "store/redis/quorum/internal.h"
 
 #define TERM_MS  20000
 #define POLL_MS  250
@@ -212,6 +213,45 @@ void s29_all_restart_and_one_lacks_the_lease(struct stage *stage)
     stage_run(stage, GRACE_MS);
     bool is_copied = stage->variant == MISSED;
     EXPECT(stage, node_admitted(sim, 2) == is_copied && (stage_stands(stage, A, token) == 3) == is_copied);
+}
+
+/* The scan finds an unverified lease on node 0 before it reaches another election's old grant on node 2. */
+void s29_old_lease_is_on_a_later_page(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    sim->n_elections = 2;
+    (void)stage_crown(stage, 0, A, LONG_MS);
+    agent_crash(sim, 0);
+    for (unsigned node = 0; node < sim->n_nodes; node++) {
+        struct keys *keys = sim->nodes[node].memory.keys;
+        keys[0].lease_expires_ms = keys[0].grant.expires_ms = node_ms(sim, node) + TERM_MS;
+        keys[1] = keys[0];
+        keys[node == 0 ? 1 : 0] = (struct keys){.lease = NOBODY};
+    }
+    stage_restart(stage, 2, MEMORY_KEPT);
+    stage_run(stage, TERM_MS - TIMEOUT_MS);
+    EXPECT(stage, !node_admitted(sim, 2));
+    stage_run(stage, GRACE_MS);
+    EXPECT(stage, node_admitted(sim, 2));
+}
+
+/* In cluster mode, a ready node's slot moves to another server while the resync is scanning it. */
+void s29_slot_moves_during_the_scan(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    agent_crash(sim, 1);
+    agent_crash(sim, 2);
+    struct quorum *quorum = sim->agents[0].quorum;
+    const struct node *moved = &quorum->nodes[1];
+    stage_restart(stage, 0, MEMORY_EMPTY);
+    for (unsigned ms = 0; ms < GRACE_MS && moved->cmd.verb != QUORUM_NODE_SCAN; ms++) {
+        stage_run(stage, 1);
+    }
+    EXPECT(stage, moved->cmd.verb == QUORUM_NODE_SCAN && moved->in_flight);
+    struct quorum_hello hello = moved->hello;
+    quorum_node_moved(quorum, quorum->now, moved->index, &hello);
+    stage_run(stage, GRACE_MS);
+    EXPECT(stage, node_admitted(sim, 0));
 }
 
 /* A leader resigns while a node is down. Both other nodes confirm that, so the node need not wait. */

@@ -112,6 +112,27 @@ void s30_handover_beside_a_resignation(struct stage *stage)
     expect_no_committed_lease(stage);
 }
 
+/* Another agent has renewed the lease on nodes 0 and 1. A pending handover hides that on node 0 (I12). */
+void s30_handover_hides_a_renewal_from_a_release(struct stage *stage)
+{
+    const struct ask *abandoned = stage_campaign(stage, 0, L, LONG_MS, 0);
+    stage_run(stage, 20);
+    struct question question = stage_question(0, OP_RESIGN, L);
+    question.token = abandoned->result.token;
+    question.version = abandoned->result.version;
+    stage_hold(stage, 1, 2);
+    (void)stage_extend(stage, 1, L, LONG_MS, question.token);
+    stage_run(stage, 10);
+    stage_hold(stage, 2, 1);
+    stage_hold(stage, 2, 2);
+    (void)stage_handover(stage, 2, L, B, question.token);
+    stage_run(stage, 10);
+    stage->sim->nodes[1].failing_until = stage->sim->now + 20 * US_PER_MS;
+    const struct ask *release = stage_put(stage, &question);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_said(release, EA_UNAVAILABLE));
+}
+
 /* A slot migration shifts the expiries of the lease keys, in a deployment without foreign agents (I18). */
 void s30_renewal_keeps_a_separated_token(struct stage *stage)
 {

@@ -105,6 +105,20 @@ void s27_evicted_token_is_not_replaced(struct stage *stage)
     EXPECT(stage, stage_said(renewal, EA_OK) && renewal->result.token == token);
 }
 
+/* Node 1 evicts the valid lease and accepts a rival's reservation. Node 2 has the leader's earlier grant (I4). */
+void s27_reservation_does_not_hide_an_eviction(struct stage *stage)
+{
+    enum { LEASE_KEY = 1 };
+    uint64_t token = stage_crown(stage, 0, L, LONG_MS);
+    struct keys *earlier = &stage->sim->nodes[2].memory.keys[0];
+    earlier->fence = earlier->grant.claim.token = token - 1;
+    node_evict(stage->sim, 1, 0, LEASE_KEY);
+    stage_set_lease(stage, 1, B);
+    (void)stage_campaign(stage, 1, L, LONG_MS, 0);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_stands(stage, L, token) > 0);
+}
+
 /* The claim reaches only a node on which the campaign has set nothing, and the campaign times out (I10). */
 void s27_failed_claim_spares_an_earlier_lease(struct stage *stage)
 {

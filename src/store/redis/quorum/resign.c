@@ -109,14 +109,15 @@ static bool force_raises_fence(const struct attempt *a, const struct attempt_slo
 /*
  * Returns true if no REPAIR command can write the resigned lease back to this node. Either the node rejects
  * the resigned token, or it holds a lease with a higher token. If that lease is from a handover, RESIGN has
- * removed the copy of the resigned lease that a rollback would restore.
+ * removed the copy of the resigned lease that a rollback would restore. With a lease version, however, it
+ * keeps a copy that another operation has renewed.
  *
  * A lease without a token gives no such protection. If it is the resigning candidate's lease, it can still
  * receive a token. If it is another candidate's lease, it can be rolled back.
  */
 static bool is_sealed(const struct attempt *a, const struct attempt_slot *s)
 {
-    bool later = s->result == QUORUM_NO && s->seen.token > a->expected_token;
+    bool later = s->result == QUORUM_NO && s->seen.token > a->expected_token && !has_owner_condition(a);
     bool was_forced = force_raises_fence(a, s) && s->cmd.force && s->cmd.token >= a->expected_token;
     return is_fenced(a, s) || later || was_forced;
 }

@@ -88,6 +88,19 @@ static void finish(struct quorum *q)
     }
 }
 
+/* Other causes do not stop the scan, because a later page can have an old grant of the recovering node (I17). */
+static bool stops_scan(const char *cause)
+{
+    return cause == resync_cause_failed || cause == resync_cause_old_grant;
+}
+
+static void record_cause(struct resync *resync, const char *cause)
+{
+    if (resync->cause == NULL || (stops_scan(cause) && resync->cause != resync_cause_old_grant)) {
+        resync->cause = cause;
+    }
+}
+
 /*
  * Requests the next page from the current node, or the first page from the next usable node. Finishes the
  * resync after the last node.
@@ -100,7 +113,7 @@ static void scan_next_page(struct quorum *q)
             resync->node++;
         } while (resync->node < q->n && !node_usable(&q->nodes[resync->node]));
     }
-    if (resync->node >= q->n || resync->cause != NULL) {
+    if (resync->node >= q->n || stops_scan(resync->cause)) {
         finish(q);
         return;
     }
@@ -132,7 +145,7 @@ void resync_handle_page(struct quorum *q, const struct quorum_reply *reply)
 void resync_restore_done(struct quorum *q, const char *cause)
 {
     struct resync *resync = &q->resync;
-    resync->cause = resync->cause == NULL || cause == resync_cause_old_grant ? cause : resync->cause;
+    record_cause(resync, cause);
     if (--resync->n_pending == 0) {
         scan_next_page(q);
     }
@@ -141,7 +154,7 @@ void resync_restore_done(struct quorum *q, const char *cause)
 void resync_abort(struct quorum *q, const struct node *node)
 {
     struct resync *resync = &q->resync;
-    resync->cause = resync_cause_failed;
+    record_cause(resync, resync_cause_failed);
     if (resync->is_active && resync->scan_is_due && resync->node == node->index) {
         resync->scan_is_due = false;
         finish(q);

@@ -29,14 +29,17 @@ local function look(at, known)
   end
   local candidate, owner = ARGV[at], ARGV[at + 1]
   local fence, lease, expires, token, digits, held_by = facts(node, at, known, at - 1)
+  if not token and is_amnesiac(node) then -- a reservation may have taken the place of a lost lease
+    return 'amnesiac'
+  end
   if not lease then
-    return is_amnesiac(node) and 'amnesiac' or {'missing', fence}
+    return {'missing', fence}
   end
   if lease ~= candidate then
     return {'other', lease, token or 0, expires < 0 and -1 or math.max(expires - now, 0), fence}
   end
   if not token then
-    return is_amnesiac(node) and 'amnesiac' or {'bare', fence}
+    return {'bare', fence}
   end
   if held_by > owner then -- "clock.agent", both padded to one length
     owner = held_by
