@@ -21,7 +21,7 @@ static void check_attempt(const struct quorum *q, const struct attempt *a)
     bool over = attempt_phase(a) == PHASE_DONE;
     HOLDS(q, I25, over == (a->request == NULL));
     HOLDS(q, I25, over || wheel_started(&a->timer));
-    HOLDS(q, I9, a->prev == NULL ? q->attempts == a : a->prev->next == a);
+    HOLDS(q, I9, a->link.prev->next == &a->link);
     HOLDS(q, I24, !a->is_coalescable || (a->request != NULL && !a->is_queue_head));
     HOLDS(q, I24, a->waiters.head == NULL || a->is_queue_head);
     HOLDS(q, I1, a->n_tried <= QUORUM_CLAIMS_MAX);
@@ -39,7 +39,7 @@ static void check_attempts(const struct quorum *q)
     uint64_t n = 0;
     uint64_t blocked = 0;
     uint64_t undos = 0;
-    for (const struct attempt *a = q->attempts; a != NULL; a = a->next) {
+    for (const struct attempt *a = attempt_next(q, NULL); a != NULL; a = attempt_next(q, a)) {
         check_attempt(q, a);
         n++;
         blocked += attempt_phase(a) == PHASE_BLOCKED ? 1 : 0;

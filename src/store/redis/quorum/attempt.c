@@ -55,6 +55,7 @@ static size_t slots_bytes(const struct quorum *q)
 
 void attempts_init(struct quorum *q)
 {
+    list_init(&q->attempts);
     slab_init(&q->small_attempts, slots_bytes(q) + SMALL_NAMES_BYTES, 64);
     slab_init(&q->large_attempts, slots_bytes(q) + LARGE_NAMES_BYTES, 16);
 }
@@ -79,31 +80,10 @@ void attempt_set_candidate(const struct quorum *q, struct attempt *a, struct str
     a->names.candidate = (struct str){at, name.n};
 }
 
-static void link_attempt(struct quorum *q, struct attempt *a)
+struct attempt *attempt_next(const struct quorum *q, const struct attempt *a)
 {
-    a->prev = q->attempts_last;
-    if (a->prev != NULL) {
-        a->prev->next = a;
-    } else {
-        q->attempts = a;
-    }
-    q->attempts_last = a;
-    q->n_attempts++;
-}
-
-static void unlink_attempt(struct quorum *q, struct attempt *a)
-{
-    if (a->prev != NULL) {
-        a->prev->next = a->next;
-    } else {
-        q->attempts = a->next;
-    }
-    if (a->next != NULL) {
-        a->next->prev = a->prev;
-    } else {
-        q->attempts_last = a->prev;
-    }
-    q->n_attempts--;
+    struct list *next = a != NULL ? a->link.next : q->attempts.next;
+    return next != &q->attempts ? CONTAINER_OF(next, struct attempt, link) : NULL;
 }
 
 struct attempt *attempt_new(struct quorum *q, struct election_request *request, const struct attempt_ops *ops)
@@ -130,7 +110,8 @@ struct attempt *attempt_new(struct quorum *q, struct election_request *request, 
     for (unsigned i = 0; i < q->n; i++) {
         a->slots[i].cmd.node = i;
     }
-    link_attempt(q, a);
+    list_insert(&q->attempts, &a->link);
+    q->n_attempts++;
     wheel_start(&q->wheel, &a->timer, a->deadline);
     return a;
 }
@@ -138,7 +119,8 @@ struct attempt *attempt_new(struct quorum *q, struct election_request *request, 
 void attempt_free(struct quorum *q, struct attempt *a)
 {
     wheel_stop(&q->wheel, &a->timer);
-    unlink_attempt(q, a);
+    list_remove(&a->link);
+    q->n_attempts--;
     q->n_undos -= a->undo_counted ? 1 : 0;
     slab_free(a->is_small ? &q->small_attempts : &q->large_attempts, a);
 }
@@ -161,7 +143,7 @@ static bool has_pending_undo(const struct quorum *q, const struct attempt *a)
  */
 static void forget_oldest_undo(struct quorum *q)
 {
-    for (struct attempt *a = q->attempts; a != NULL; a = a->next) {
+    for (struct attempt *a = attempt_next(q, NULL); a != NULL; a = attempt_next(q, a)) {
         if (a->undo_counted) {
             for (unsigned i = 0; i < q->n; i++) {
                 a->slots[i].written = WRITE_NONE;
@@ -219,8 +201,8 @@ void attempt_release_if_done(struct quorum *q, struct attempt *a)
 void attempt_send_pending_undos(struct quorum *q, unsigned node)
 {
     struct attempt *next = NULL;
-    for (struct attempt *a = q->attempts; a != NULL; a = next) {
-        next = a->next;
+    for (struct attempt *a = attempt_next(q, NULL); a != NULL; a = next) {
+        next = attempt_next(q, a);
         struct attempt_slot *s = &a->slots[node];
         if (s->in_flight || s->written == WRITE_NONE) {
             continue;
@@ -235,11 +217,6 @@ void attempt_send_pending_undos(struct quorum *q, unsigned node)
 }
 
 /* --- Sending --- */
-
-void attempt_set_phase(struct attempt *a, enum phase phase)
-{
-    sm_move(&a->phase, phase);
-}
 
 struct quorum_command *attempt_command(struct attempt *a, struct attempt_slot *s, enum quorum_verb verb,
                                        struct mono deadline)
@@ -284,7 +261,7 @@ static bool needs_command(const struct quorum *q, const struct attempt *a, const
 
 void attempt_start_round(struct quorum *q, struct attempt *a, enum phase phase)
 {
-    attempt_set_phase(a, phase);
+    sm_move(&a->phase, phase);
     a->round++;
     a->sent_at = q->now.mono;
     for (unsigned i = 0; i < q->n; i++) {
@@ -300,7 +277,7 @@ void attempt_start_round(struct quorum *q, struct attempt *a, enum phase phase)
 void attempt_block(struct quorum *q, struct attempt *a, enum phase resume)
 {
     a->resume = resume;
-    attempt_set_phase(a, PHASE_BLOCKED);
+    sm_move(&a->phase, PHASE_BLOCKED);
     q->n_blocked++;
     a->is_blocked = true;
 }
@@ -315,8 +292,8 @@ static void unblock(struct quorum *q, struct attempt *a)
 void attempt_unblock_all(struct quorum *q)
 {
     struct attempt *next = NULL;
-    for (struct attempt *a = q->attempts; a != NULL && q->n_blocked > 0; a = next) {
-        next = a->next;
+    for (struct attempt *a = attempt_next(q, NULL); a != NULL && q->n_blocked > 0; a = next) {
+        next = attempt_next(q, a);
         if (attempt_phase(a) == PHASE_BLOCKED) {
             unblock(q, a);
             a->ops->start(q, a);
@@ -406,6 +383,15 @@ unsigned attempt_pending(const struct quorum *q, const struct attempt *a)
     return n;
 }
 
+unsigned attempt_count(const struct quorum *q, const struct attempt *a, enum quorum_result result)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < q->n; i++) {
+        n += slot_is_current(a, &a->slots[i]) && a->slots[i].result == result ? 1 : 0;
+    }
+    return n;
+}
+
 uint64_t attempt_hash_name(const struct quorum *q, struct str name)
 {
     uint64_t hash = str_hash(name, q->seed);
@@ -427,12 +413,16 @@ unsigned attempt_count_same_name(const struct quorum *q, const struct attempt *a
     return names;
 }
 
+void attempt_retry_after(struct quorum *q, struct attempt *a, int64_t delay_us)
+{
+    wheel_start(&q->wheel, &a->timer, mono_min(mono_add_us(q->now.mono, delay_us), a->deadline));
+    attempt_start_round(q, a, PHASE_WAIT);
+}
+
 void attempt_retry_soon(struct quorum *q, struct attempt *a)
 {
     a->rereads++;
-    a->retry_at = mono_add_us(q->now.mono, REREAD_DELAY_US * (int64_t)a->rereads);
-    wheel_start(&q->wheel, &a->timer, mono_min(a->retry_at, a->deadline));
-    attempt_start_round(q, a, PHASE_WAIT);
+    attempt_retry_after(q, a, REREAD_DELAY_US * (int64_t)a->rereads);
 }
 
 void attempt_limit_round(struct quorum *q, struct attempt *a)
@@ -492,7 +482,7 @@ void attempt_complete(struct quorum *q, struct attempt *a, enum err err, const c
     a->names.metadata = STR("");
     wheel_stop(&q->wheel, &a->timer);
     unblock(q, a);
-    attempt_set_phase(a, PHASE_DONE);
+    sm_move(&a->phase, PHASE_DONE);
     while (request != NULL) { /* complete the request and all that were coalesced with it */
         struct election_request *next = request->next;
         request->err = err;

@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/list.h"
 #include "base/map.h"
 #include "base/queue.h"
 #include "base/sm.h"
@@ -136,8 +137,7 @@ struct attempt_ops {
 /* One operation in progress. It outlives its request until all its commands and undos have finished. */
 struct attempt {
     struct map_node map_node; /* entry in quorum->queue_heads or quorum->coalescable */
-    struct attempt *prev;     /* links in the list quorum->attempts */
-    struct attempt *next;
+    struct list link;         /* in quorum->attempts */
     /*
      * The campaigns that are queued behind this one. Only the first campaign in an election's queue uses this
      * field.
@@ -215,7 +215,6 @@ struct attempt {
     struct mono started_at;
     struct mono sent_at; /* when the current round began; none of its commands was sent earlier */
     struct mono deadline;
-    struct mono retry_at;
     struct mono valid_until;
     struct wall wall;
     int32_t term_ms;
@@ -252,7 +251,8 @@ extern const struct attempt_ops restore_ops;
 void attempts_init(struct quorum *q);
 struct attempt *attempt_new(struct quorum *q, struct election_request *request,
                             const struct attempt_ops *ops);
-void attempt_set_phase(struct attempt *a, enum phase phase);
+/* Returns the attempt that was created after `a`, or the oldest one if `a` is NULL. */
+struct attempt *attempt_next(const struct quorum *q, const struct attempt *a);
 static inline enum phase attempt_phase(const struct attempt *a)
 {
     return (enum phase)sm_now(&a->phase);
@@ -323,6 +323,9 @@ bool attempt_is_unsent(const struct quorum *q, const struct attempt *a);
 /* Returns how many of the attempt's commands are in flight. */
 unsigned attempt_pending(const struct quorum *q, const struct attempt *a);
 
+/* Returns how many nodes have replied with `result` in the current round. */
+unsigned attempt_count(const struct quorum *q, const struct attempt *a, enum quorum_result result);
+
 /* Hashes a candidate's name. Never returns 0, which means "no lease". */
 uint64_t attempt_hash_name(const struct quorum *q, struct str name);
 
@@ -333,7 +336,8 @@ uint64_t attempt_hash_name(const struct quorum *q, struct str name);
 unsigned attempt_count_same_name(const struct quorum *q, const struct attempt *a,
                                  const struct attempt_slot *s, unsigned *same_token);
 
-/* Waits a few milliseconds for a concurrent campaign to finish, and then calls ops->start again. */
+/* Both wait, and then call ops->start again. The second waits briefly for a concurrent campaign. */
+void attempt_retry_after(struct quorum *q, struct attempt *a, int64_t delay_us);
 void attempt_retry_soon(struct quorum *q, struct attempt *a);
 /* Retries later unless the current round has ended by then, so that a silent node cannot stall it. */
 void attempt_limit_round(struct quorum *q, struct attempt *a);

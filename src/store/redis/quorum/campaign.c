@@ -366,9 +366,7 @@ static void wait_and_retry(struct quorum *q, struct attempt *a)
         return;
     }
     q->retries++;
-    a->retry_at = mono_add_us(q->now.mono, rng_range(&q->rng, QUORUM_SPLIT_MIN_US, QUORUM_SPLIT_MAX_US));
-    wheel_start(&q->wheel, &a->timer, mono_min(a->retry_at, a->deadline));
-    attempt_start_round(q, a, PHASE_WAIT);
+    attempt_retry_after(q, a, rng_range(&q->rng, QUORUM_SPLIT_MIN_US, QUORUM_SPLIT_MAX_US));
 }
 
 /*
@@ -443,11 +441,6 @@ static void start_round(struct quorum *q, struct attempt *a, enum phase phase)
     attempt_start_round(q, a, phase);
 }
 
-static void start_set(struct quorum *q, struct attempt *a)
-{
-    start_round(q, a, PHASE_SET);
-}
-
 /*
  * Returns true if the campaign should wait for the outstanding replies, so that it can report the leader
  * instead of retrying. Two conditions must hold:
@@ -469,8 +462,7 @@ static bool may_still_find_leader(const struct quorum *q, const struct attempt *
     return n_own == 0 && max_count + attempt_pending(q, a) >= q->majority;
 }
 
-static void evaluate_set(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
-                         const struct quorum_reply *reply)
+static void evaluate_set(struct quorum *q, struct attempt *a, const struct quorum_reply *reply)
 {
     unsigned n_new = 0;
     unsigned n_existing = 0;
@@ -515,14 +507,13 @@ static void evaluate_claimable(struct quorum *q, struct attempt *a)
          * majority, so start over with SET.
          */
         a->started_with_renew = false;
-        start_set(q, a);
+        start_round(q, a, PHASE_SET);
     } else if (attempt_pending(q, a) == 0 || proof == PROOF_COMPLETE) {
         wait_and_retry(q, a);
     }
 }
 
-static void evaluate_renew(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
-                           const struct quorum_reply *reply)
+static void evaluate_renew(struct quorum *q, struct attempt *a)
 {
     unsigned best = 0;
     uint64_t token = renew_round_best_token(q, a, &best);
@@ -578,20 +569,11 @@ static void observe_fences(struct quorum *q, const struct attempt *a)
     }
 }
 
-static void evaluate_claim(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
-                           const struct quorum_reply *reply)
+static void evaluate_claim(struct quorum *q, struct attempt *a)
 {
-    unsigned ok = 0;
-    bool low = false;
-    bool changed = false;
-    for (unsigned i = 0; i < q->n; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        if (slot_is_current(a, s)) {
-            ok += s->result == QUORUM_OK ? 1 : 0;
-            low |= s->result == QUORUM_LOW;
-            changed |= s->result == QUORUM_CHANGED;
-        }
-    }
+    unsigned ok = attempt_count(q, a, QUORUM_OK);
+    bool low = attempt_count(q, a, QUORUM_LOW) > 0;
+    bool changed = attempt_count(q, a, QUORUM_CHANGED) > 0;
     if (ok >= q->majority) { /* I2: a majority accepted the same token in one round */
         win(q, a, a->claim.token, true);
         return;
@@ -619,13 +601,13 @@ static void campaign_evaluate(struct quorum *q, struct attempt *a, struct attemp
     }
     switch (attempt_phase(a)) {
     case PHASE_SET:
-        evaluate_set(q, a, latest, reply);
+        evaluate_set(q, a, reply);
         break;
     case PHASE_RENEW:
-        evaluate_renew(q, a, latest, reply);
+        evaluate_renew(q, a);
         break;
     case PHASE_CLAIM:
-        evaluate_claim(q, a, latest, reply);
+        evaluate_claim(q, a);
         break;
     default:
         break;
@@ -652,7 +634,7 @@ static void begin_campaign(struct quorum *q, struct attempt *a)
         a->started_with_renew = true;
         start_round(q, a, PHASE_RENEW);
     } else {
-        start_set(q, a);
+        start_round(q, a, PHASE_SET);
     }
 }
 
@@ -669,28 +651,18 @@ static void retry(struct quorum *q, struct attempt *a)
     if (n_usable < q->majority || a->n_tried == QUORUM_CLAIMS_MAX) {
         wait_and_retry(q, a);
     } else if (holdoff_admits(q, a)) {
-        start_set(q, a);
+        start_round(q, a, PHASE_SET);
     }
 }
 
 static void campaign_start(struct quorum *q, struct attempt *a)
 {
-    switch (attempt_phase(a)) {
-    case PHASE_QUEUED:
-        begin_campaign(q, a);
-        break;
-    case PHASE_BLOCKED:
-        if (a->resume == PHASE_CLAIM) {
-            start_claim(q, a);
-        } else {
-            begin_campaign(q, a);
-        }
-        break;
-    case PHASE_WAIT:
+    if (attempt_phase(a) == PHASE_WAIT) {
         retry(q, a);
-        break;
-    default:
-        break;
+    } else if (attempt_phase(a) == PHASE_BLOCKED && a->resume == PHASE_CLAIM) {
+        start_claim(q, a);
+    } else if (attempt_phase(a) == PHASE_BLOCKED || attempt_phase(a) == PHASE_QUEUED) {
+        begin_campaign(q, a);
     }
 }
 

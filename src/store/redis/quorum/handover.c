@@ -180,24 +180,14 @@ static void handover_evaluate(struct quorum *q, struct attempt *a, struct attemp
     if (attempt_phase(a) != PHASE_EXECUTE) {
         return;
     }
-    unsigned ok = 0;
-    unsigned no = 0;
-    bool low = false;
-    for (unsigned i = 0; i < q->n; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        if (slot_is_current(a, s)) {
-            ok += s->result == QUORUM_OK ? 1 : 0;
-            no += s->result == QUORUM_NO ? 1 : 0;
-            low |= s->result == QUORUM_LOW;
-        }
-    }
+    unsigned ok = attempt_count(q, a, QUORUM_OK);
     if (ok >= q->majority) {
         succeed(q, a, latest != NULL && latest->result == QUORUM_OK ? reply->name : a->names.from);
-    } else if (no >= q->majority) {
+    } else if (attempt_count(q, a, QUORUM_NO) >= q->majority) {
         fail_condition(q, a, latest, reply);
     } else if (ok + attempt_pending(q, a) >= q->majority) {
         return;
-    } else if (low && !a->in_second_step) {
+    } else if (attempt_count(q, a, QUORUM_LOW) > 0 && !a->in_second_step) {
         a->in_second_step = true;
         q->claims_low++;
         handover_start(q, a);

@@ -28,21 +28,23 @@ static uint64_t hash_of(const struct quorum *q, const struct quorum_names *names
     return names->hash ^ q->seed;
 }
 
-static bool is_for_election(const struct known_lease *lease, const struct quorum_names *names)
-{
-    return str_eq(lease->names.election, names->election) && str_eq(lease->names.kind, names->kind);
-}
-
-struct known_lease *known_leases_find(const struct quorum *q, const struct quorum_names *names)
+/* Returns the election's only entry, which may have expired. */
+static struct known_lease *find_entry(const struct quorum *q, const struct quorum_names *names)
 {
     uint64_t hash = hash_of(q, names);
     for (struct map_node *n = map_first(&q->known_leases, hash); n != NULL; n = map_next(n, hash)) {
         struct known_lease *lease = CONTAINER_OF(n, struct known_lease, node);
-        if (is_for_election(lease, names)) {
-            return mono_before(q->now.mono, lease->valid_until) ? lease : NULL;
+        if (str_eq(lease->names.election, names->election) && str_eq(lease->names.kind, names->kind)) {
+            return lease;
         }
     }
     return NULL;
+}
+
+struct known_lease *known_leases_find(const struct quorum *q, const struct quorum_names *names)
+{
+    struct known_lease *lease = find_entry(q, names);
+    return lease != NULL && mono_before(q->now.mono, lease->valid_until) ? lease : NULL;
 }
 
 /* --- Tracking the nodes that lack a lease --- */
@@ -151,14 +153,9 @@ struct mono quorum_lease_deadline(const struct quorum *q, struct str kind, struc
 
 void known_leases_remove(struct quorum *q, const struct quorum_names *names, struct str candidate)
 {
-    uint64_t hash = hash_of(q, names);
-    for (struct map_node *n = map_first(&q->known_leases, hash); n != NULL; n = map_next(n, hash)) {
-        struct known_lease *lease = CONTAINER_OF(n, struct known_lease, node);
-        if (is_for_election(lease, names) &&
-            (candidate.n == 0 || str_eq(lease->names.candidate, candidate))) {
-            free_lease(q, lease);
-            return;
-        }
+    struct known_lease *lease = find_entry(q, names);
+    if (lease != NULL && (candidate.n == 0 || str_eq(lease->names.candidate, candidate))) {
+        free_lease(q, lease);
     }
 }
 

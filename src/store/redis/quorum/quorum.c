@@ -94,8 +94,8 @@ void quorum_free(struct quorum *q)
     if (q == NULL) {
         return;
     }
-    while (q->attempts != NULL) {
-        attempt_free(q, q->attempts);
+    while (!list_is_empty(&q->attempts)) {
+        attempt_free(q, attempt_next(q, NULL));
     }
     map_fini(&q->queue_heads);
     map_fini(&q->coalescable);
@@ -324,7 +324,7 @@ void quorum_stop(struct quorum *q, struct quorum_now now)
 {
     enter_call(q, now);
     q->stopped = true;
-    for (struct attempt *a = q->attempts; a != NULL; a = a->next) {
+    for (struct attempt *a = attempt_next(q, NULL); a != NULL; a = attempt_next(q, a)) {
         if (a->request != NULL) {
             a->ops->time_out(q, a);
             attempt_release_if_done(q, a);

@@ -44,14 +44,6 @@ static void read_record(struct quorum *q, struct attempt *a, struct attempt_slot
     leader_track_expiry(q, a, s);
 }
 
-static void finish(struct quorum *q, struct attempt *a, enum err err, const char *reason,
-                   const struct election_lease *lease)
-{
-    a->request->elected = false;
-    a->request->lease = *lease;
-    attempt_complete(q, a, err, reason);
-}
-
 static unsigned count_name(const struct quorum *q, const struct attempt *a, uint64_t name)
 {
     unsigned n = 0;
@@ -102,7 +94,6 @@ static void read_evaluate(struct quorum *q, struct attempt *a, struct attempt_sl
     if (attempt_phase(a) != PHASE_EXECUTE) {
         return;
     }
-    static const struct election_lease none;
     uint64_t token = 0;
     bool has_holder = latest != NULL && slot_is_current(a, latest) && latest->result == QUORUM_NAME;
     enum leader_status status = has_holder ? leader_evaluate(q, a, latest, &token) : LEADER_NO_MAJORITY;
@@ -113,18 +104,19 @@ static void read_evaluate(struct quorum *q, struct attempt *a, struct attempt_sl
     } else if (status == LEADER_PENDING) {
         return;
     } else if (status == LEADER_UNVERIFIABLE) {
-        finish(q, a, EA_UNAVAILABLE, leader_reason_unknown, &none);
+        attempt_fail(q, a, EA_UNAVAILABLE, leader_reason_unknown);
     } else if (status == LEADER_CONFIRMED) {
-        struct election_lease lease = {
+        a->request->elected = false;
+        a->request->lease = (struct election_lease){
             .leader = reply->name,
             .token = token,
             .expires = leader_expires(q, a, latest),
         };
-        finish(q, a, EA_OK, NULL, &lease);
+        attempt_complete(q, a, EA_OK, NULL);
     } else if (has_no_leader(q, a) && !read_again(q, a)) {
-        finish(q, a, EA_NOT_FOUND, NULL, &none);
+        attempt_fail(q, a, EA_NOT_FOUND, NULL);
     } else if (a->request != NULL && attempt_pending(q, a) == 0 && a->limited_round != a->round) {
-        finish(q, a, EA_UNAVAILABLE, reason_no_quorum, &none);
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
     }
 }
 
@@ -132,8 +124,7 @@ static void read_clean_up(struct quorum *q, struct attempt *a, struct attempt_sl
 
 static void read_time_out(struct quorum *q, struct attempt *a)
 {
-    static const struct election_lease none;
-    finish(q, a, EA_UNAVAILABLE, REASON_TIMEOUT, &none);
+    attempt_fail(q, a, EA_UNAVAILABLE, REASON_TIMEOUT);
 }
 
 const struct attempt_ops read_ops = {

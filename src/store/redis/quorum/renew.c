@@ -350,10 +350,7 @@ static void evaluate_without_quorum(struct quorum *q, struct attempt *a, const s
 
 static void evaluate_claims(struct quorum *q, struct attempt *a)
 {
-    unsigned ok = 0;
-    for (unsigned i = 0; i < q->n; i++) {
-        ok += slot_is_current(a, &a->slots[i]) && a->slots[i].result == QUORUM_OK ? 1 : 0;
-    }
+    unsigned ok = attempt_count(q, a, QUORUM_OK);
     if (ok >= q->majority) { /* I2: a majority accepted the same token in one round */
         succeed(q, a, a->claim.token);
     } else if (ok + attempt_pending(q, a) < q->majority && !renew_round_repeat(q, a)) {

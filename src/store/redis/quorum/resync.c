@@ -39,30 +39,14 @@ static bool mark_seen(struct quorum *q, const struct quorum_election *e)
     if (map_first(&q->resync.seen, hash) != NULL) {
         return false;
     }
-    map_add(&q->resync.seen, slab_alloc(&q->resync.seen_nodes), hash);
+    map_add(&q->resync.seen, arena_alloc(&q->resync.seen_nodes, sizeof(struct map_node)), hash);
     return true;
-}
-
-static void free_seen(struct map_node *node, void *arg)
-{
-    struct resync *resync = arg;
-    map_remove(&resync->seen, node);
-    slab_free(&resync->seen_nodes, node);
 }
 
 void resync_fini(struct quorum *q)
 {
-    while (q->resync.seen.nodes > 0) {
-        uint64_t cursor = 0;
-        do {
-            cursor = map_scan(&q->resync.seen, cursor, free_seen, &q->resync);
-        } while (cursor != 0);
-    }
     map_fini(&q->resync.seen);
-    if (q->resync.seen_nodes.object_bytes != 0) {
-        slab_fini(&q->resync.seen_nodes);
-        q->resync.seen_nodes = (struct slab){0};
-    }
+    arena_fini(&q->resync.seen_nodes);
 }
 
 /*
@@ -180,7 +164,7 @@ void resync_poll(struct quorum *q)
     }
     *resync = (struct resync){.is_active = true};
     map_init(&resync->seen);
-    slab_init(&resync->seen_nodes, sizeof(struct map_node), 0);
+    arena_init(&resync->seen_nodes, NULL, 0);
     resync->node = UINT_MAX; /* scan_next_page() increments this to node 0 */
     scan_next_page(q);
 }
