@@ -215,24 +215,42 @@ void s29_all_restart_and_one_lacks_the_lease(struct stage *stage)
     EXPECT(stage, node_admitted(sim, 2) == is_copied && (stage_stands(stage, A, token) == 3) == is_copied);
 }
 
-/* The scan finds an unverified lease on node 0 before it reaches another election's old grant on node 2. */
-void s29_old_lease_is_on_a_later_page(struct stage *stage)
+/* Node 2 restarts. Only node 0 has a lease in election 0, and all nodes but `lacking` have one in election 1. */
+static void restart_with_two_elections(struct stage *stage, unsigned lacking)
 {
     struct qsim *sim = stage->sim;
     sim->n_elections = 2;
-    (void)stage_crown(stage, 0, A, LONG_MS);
+    (void)stage_crown(stage, 0, A, TERM_MS / 2);
     agent_crash(sim, 0);
+    agent_crash(sim, 2);
+    const struct keys vacant = {.lease = NOBODY};
     for (unsigned node = 0; node < sim->n_nodes; node++) {
         struct keys *keys = sim->nodes[node].memory.keys;
         keys[0].lease_expires_ms = keys[0].grant.expires_ms = node_ms(sim, node) + TERM_MS;
-        keys[1] = keys[0];
-        keys[node == 0 ? 1 : 0] = (struct keys){.lease = NOBODY};
+        keys[1] = node == lacking ? vacant : keys[0];
+        keys[0] = node == 0 ? keys[0] : vacant;
     }
     stage_restart(stage, 2, MEMORY_KEPT);
+}
+
+/* The scan finds the unverified lease on node 0 before it reaches the old grant on node 2. */
+void s29_old_lease_is_on_a_later_page(struct stage *stage)
+{
+    restart_with_two_elections(stage, 0);
     stage_run(stage, TERM_MS - TIMEOUT_MS);
-    EXPECT(stage, !node_admitted(sim, 2));
+    EXPECT(stage, !node_admitted(stage->sim, 2));
     stage_run(stage, GRACE_MS);
-    EXPECT(stage, node_admitted(sim, 2));
+    EXPECT(stage, node_admitted(stage->sim, 2));
+}
+
+/* While the unverified lease remains, the lease behind it is copied only once. */
+void s29_waiting_node_is_fully_scanned_once(struct stage *stage)
+{
+    restart_with_two_elections(stage, 2);
+    stage_run(stage, OLD_MS);
+    struct quorum_status status;
+    quorum_status(stage->sim->agents[1].quorum, &status);
+    EXPECT(stage, !node_admitted(stage->sim, 2) && status.repairs == 1);
 }
 
 /* In cluster mode, a ready node's slot moves to another server while the resync is scanning it. */

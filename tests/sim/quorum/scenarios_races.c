@@ -112,14 +112,21 @@ void s30_handover_beside_a_resignation(struct stage *stage)
     expect_no_committed_lease(stage);
 }
 
+/* Elects L through agent 0, and returns the request with which that agent would release the grant. */
+static struct question elect_for_release(struct stage *stage)
+{
+    const struct ask *campaign = stage_campaign(stage, 0, L, LONG_MS, 0);
+    stage_run(stage, 20);
+    struct question release = stage_question(0, OP_RESIGN, L);
+    release.token = campaign->result.token;
+    release.version = campaign->result.version;
+    return release;
+}
+
 /* Another agent has renewed the lease on nodes 0 and 1. A pending handover hides that on node 0 (I12). */
 void s30_handover_hides_a_renewal_from_a_release(struct stage *stage)
 {
-    const struct ask *abandoned = stage_campaign(stage, 0, L, LONG_MS, 0);
-    stage_run(stage, 20);
-    struct question question = stage_question(0, OP_RESIGN, L);
-    question.token = abandoned->result.token;
-    question.version = abandoned->result.version;
+    struct question question = elect_for_release(stage);
     stage_hold(stage, 1, 2);
     (void)stage_extend(stage, 1, L, LONG_MS, question.token);
     stage_run(stage, 10);
@@ -131,6 +138,20 @@ void s30_handover_hides_a_renewal_from_a_release(struct stage *stage)
     const struct ask *release = stage_put(stage, &question);
     stage_run(stage, 20);
     EXPECT(stage, stage_said(release, EA_UNAVAILABLE));
+}
+
+/* A handover has succeeded without node 2, which replies first to the release of the old lease. */
+void s30_release_after_a_handover_finds_no_lease(struct stage *stage)
+{
+    struct question question = elect_for_release(stage);
+    stage_hold(stage, 1, 2);
+    const struct ask *handover = stage_handover(stage, 1, L, B, question.token);
+    stage_run(stage, 10);
+    stage_hold(stage, 0, 0);
+    const struct ask *release = stage_put(stage, &question);
+    stage_run(stage, 10);
+    stage_release(stage, 0);
+    EXPECT(stage, stage_said(handover, EA_OK) && stage_said(release, EA_NOT_FOUND));
 }
 
 /* A slot migration shifts the expiries of the lease keys, in a deployment without foreign agents (I18). */

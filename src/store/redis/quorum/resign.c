@@ -151,7 +151,7 @@ static struct resign_counts count_replies(const struct quorum *q, const struct a
         bool lacks_lease = (s->result == QUORUM_NONE || s->result == QUORUM_NO) && !s->was_recovering;
         bool is_undecided = s->has_own_lease && s->seen.token == 0 && attempt_pending(q, a) > 0 &&
                             !q->faults.uncommitted_absent;
-        counts.not_found += lacks_lease && !is_undecided ? 1 : 0;
+        counts.not_found += lacks_lease && !is_undecided && !s->released ? 1 : 0;
     }
     return counts;
 }
@@ -224,11 +224,13 @@ static void resign_evaluate(struct quorum *q, struct attempt *a, struct attempt_
         force_fences(q, a);
     }
     struct resign_counts counts = count_replies(q, a);
+    /* With a lease version, later grants seal no node, so a lagging node's release must not leave it undecided. */
+    bool may_be_gone = counts.released == 0 || (has_owner_condition(a) && counts.other_owner == 0);
     if (counts.released > 0 && counts.sealed >= q->majority) {
         succeed(q, a);
     } else if (counts.other_owner >= q->majority) {
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
-    } else if (counts.released == 0 && counts.not_found >= q->majority) {
+    } else if (may_be_gone && counts.not_found >= q->majority) {
         forget_known_lease(q, a);
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
     } else if (attempt_pending(q, a) == 0) {

@@ -27,7 +27,7 @@
 static const char cause_unverified[] =
     "a lease is on too few ready nodes to verify it, and must be renewed or expire";
 const char resync_cause_old_grant[] =
-    "it has a lease that the ready nodes cannot verify, and that must be renewed or expire";
+    "a recovering node has a lease that the ready nodes cannot verify, and that must be renewed or expire";
 static const char cause_rejected[] = "the node did not accept an active lease";
 
 /* One restore in progress, with the internal request that drives it. */

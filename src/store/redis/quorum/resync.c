@@ -72,7 +72,7 @@ static void finish(struct quorum *q)
     }
 }
 
-/* Other causes do not stop the scan, because a later page can have an old grant of the recovering node (I17). */
+/* After any other cause, a scan that checks for old grants continues, because a later page can have one. */
 static bool stops_scan(const char *cause)
 {
     return cause == resync_cause_failed || cause == resync_cause_old_grant;
@@ -97,7 +97,7 @@ static void scan_next_page(struct quorum *q)
             resync->node++;
         } while (resync->node < q->n && !node_usable(&q->nodes[resync->node]));
     }
-    if (resync->node >= q->n || stops_scan(resync->cause)) {
+    if (resync->node >= q->n || (resync->checks_grants ? stops_scan(resync->cause) : resync->cause != NULL)) {
         finish(q);
         return;
     }
@@ -149,6 +149,7 @@ void resync_poll(struct quorum *q)
 {
     struct resync *resync = &q->resync;
     bool wanted = false;
+    bool checks_grants = false;
     if (q->n == 1 || resync->is_active || !nodes_cover_every_majority(q) ||
         mono_before(q->now.mono, resync->retry_at)) {
         return;
@@ -158,11 +159,12 @@ void resync_poll(struct quorum *q)
         bool is_due = node_state(node) == QUORUM_NODE_RECOVERING && !node->is_resynced && may_start(q, node);
         node->resync_nonce = is_due ? node->marker.nonce : 0;
         wanted = wanted || is_due;
+        checks_grants |= is_due && (node->wait_cause == NULL || stops_scan(node->wait_cause));
     }
     if (!wanted) {
         return;
     }
-    *resync = (struct resync){.is_active = true};
+    *resync = (struct resync){.is_active = true, .checks_grants = checks_grants};
     map_init(&resync->seen);
     arena_init(&resync->seen_nodes, NULL, 0);
     resync->node = UINT_MAX; /* scan_next_page() increments this to node 0 */
