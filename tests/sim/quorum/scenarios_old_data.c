@@ -243,10 +243,16 @@ void s29_old_lease_is_on_a_later_page(struct stage *stage)
     EXPECT(stage, node_admitted(stage->sim, 2));
 }
 
-/* While the unverified lease remains, the lease behind it is copied only once. */
+/* While the unverified lease remains, the other one is copied only once, whichever the scan finds first. */
 void s29_waiting_node_is_fully_scanned_once(struct stage *stage)
 {
     restart_with_two_elections(stage, 2);
+    for (unsigned node = 0; stage->variant == 1 && node < stage->sim->n_nodes; node++) {
+        struct keys *keys = stage->sim->nodes[node].memory.keys;
+        struct keys first = keys[0];
+        keys[0] = keys[1];
+        keys[1] = first;
+    }
     stage_run(stage, OLD_MS);
     struct quorum_status status;
     quorum_status(stage->sim->agents[1].quorum, &status);

@@ -315,9 +315,12 @@ static void finish(struct quorum *q, struct attempt *a)
     update_known_lease(q, a, missing_nodes);
     if (restore->cause != NULL && restore->is_for_resync && a->rereads < REREADS_MAX) {
         attempt_retry_soon(q, a);
-    } else {
-        attempt_complete(q, a, EA_OK, NULL);
+        return;
     }
+    if (restore->cause != NULL && restore->is_for_resync) {
+        resync_set_blocker(q, &a->names);
+    }
+    attempt_complete(q, a, EA_OK, NULL);
 }
 
 static void restore_evaluate(struct quorum *q, struct attempt *a, struct attempt_slot *latest,

@@ -4,7 +4,8 @@
  *
  * A resync scans the elections on each usable node, one page at a time, and restores each election's lease
  * (restore.c). If every restore succeeded and no node became unusable meanwhile, the recovering nodes are
- * marked as resynced, and recovery.c lets them rejoin. Otherwise the resync starts over.
+ * marked as resynced, and recovery.c lets them rejoin. Otherwise the resync starts over. To limit its load
+ * during a long wait, it first checks whether the election that blocked it still does.
  *
  * All agents see the recovery, but only the one that wrote the marker starts promptly. The others take over
  * if it is slow.
@@ -72,7 +73,7 @@ static void finish(struct quorum *q)
     }
 }
 
-/* After any other cause, a scan that checks for old grants continues, because a later page can have one. */
+/* Other causes do not stop the scan, because a later page can have an old grant of the recovering node (I17). */
 static bool stops_scan(const char *cause)
 {
     return cause == resync_cause_failed || cause == resync_cause_old_grant;
@@ -92,12 +93,14 @@ static void record_cause(struct resync *resync, const char *cause)
 static void scan_next_page(struct quorum *q)
 {
     struct resync *resync = &q->resync;
+    bool is_still_blocked = resync->cause != NULL && resync->cause == resync->known_cause;
+    resync->known_cause = NULL;
     if (resync->cursor == 0) {
         do {
             resync->node++;
         } while (resync->node < q->n && !node_usable(&q->nodes[resync->node]));
     }
-    if (resync->node >= q->n || (resync->checks_grants ? stops_scan(resync->cause) : resync->cause != NULL)) {
+    if (resync->node >= q->n || is_still_blocked || stops_scan(resync->cause)) {
         finish(q);
         return;
     }
@@ -135,6 +138,15 @@ void resync_restore_done(struct quorum *q, const char *cause)
     }
 }
 
+void resync_set_blocker(struct quorum *q, const struct quorum_names *names)
+{
+    char *at = q->resync.blocker_bytes;
+    if (!stops_scan(q->resync.cause) && names->kind.n + names->election.n <= sizeof q->resync.blocker_bytes) {
+        q->resync.blocker.kind = copy_name(&at, names->kind);
+        q->resync.blocker.election = copy_name(&at, names->election);
+    }
+}
+
 void resync_abort(struct quorum *q, const struct node *node)
 {
     struct resync *resync = &q->resync;
@@ -149,7 +161,8 @@ void resync_poll(struct quorum *q)
 {
     struct resync *resync = &q->resync;
     bool wanted = false;
-    bool checks_grants = false;
+    bool has_blocker =
+        resync->cause != NULL && resync->cause != resync_cause_failed && resync->blocker.election.n > 0;
     if (q->n == 1 || resync->is_active || !nodes_cover_every_majority(q) ||
         mono_before(q->now.mono, resync->retry_at)) {
         return;
@@ -159,14 +172,22 @@ void resync_poll(struct quorum *q)
         bool is_due = node_state(node) == QUORUM_NODE_RECOVERING && !node->is_resynced && may_start(q, node);
         node->resync_nonce = is_due ? node->marker.nonce : 0;
         wanted = wanted || is_due;
-        checks_grants |= is_due && (node->wait_cause == NULL || stops_scan(node->wait_cause));
+        has_blocker &= !is_due || node->wait_cause == resync->cause; /* a new recovery needs a scan */
     }
     if (!wanted) {
         return;
     }
-    *resync = (struct resync){.is_active = true, .checks_grants = checks_grants};
+    resync->is_active = true;
+    resync->known_cause = has_blocker ? resync->cause : NULL;
+    resync->cause = NULL;
+    resync->cursor = 0;
     map_init(&resync->seen);
     arena_init(&resync->seen_nodes, NULL, 0);
     resync->node = UINT_MAX; /* scan_next_page() increments this to node 0 */
-    scan_next_page(q);
+    if (has_blocker) {
+        resync->n_pending = 1;
+        restore_election(q, resync->blocker.kind, resync->blocker.election, true);
+    } else {
+        scan_next_page(q);
+    }
 }
