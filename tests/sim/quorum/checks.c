@@ -1,5 +1,6 @@
 /* What must hold, each named by it. The promises are those of docs/guarantees.md, and so are the exceptions. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "core/lease.h"
@@ -234,17 +235,17 @@ static void check_reads_are_true(struct qsim *sim, const struct ask *ask)
 /* A node has written. What it forgets does not end a tenure; commands may. */
 void check_held(struct qsim *sim, unsigned node, uint8_t election, bool ends)
 {
-    struct held *held = sim->facts[election].held[node];
+    struct held(*held)[HELD_MAX] = sim->facts[election].held[node]; /* newest first */
     const struct tenure_key *t = node_tenure(sim, node, election);
     for (unsigned name = 0; name < QSIM_NAMES && ends; name++) {
-        held[name].until = held[name].until > sim->now ? sim->now : held[name].until;
+        held[name]->until = held[name]->until > sim->now ? sim->now : held[name]->until;
     }
     if (t != NULL) {
         int64_t until = ticker_when(&sim->nodes[node].clock, t->expires_ms * US_PER_MS);
-        struct held *own = &held[t->name];
+        struct held *own = held[t->name];
         if (own->token != t->claim.token) {
-            own->former = own->token;
-            own->former_until = own->until < sim->now ? own->until : sim->now;
+            own->until = own->until < sim->now ? own->until : sim->now;
+            memmove(own + 1, own, (HELD_MAX - 1) * sizeof *own);
         }
         own->token = t->claim.token;
         own->until = until;
@@ -263,24 +264,27 @@ void check_owner_kept(struct qsim *sim, unsigned node, uint8_t election, struct 
 
 static bool held_since(const struct held *held, uint64_t token, int64_t since)
 {
-    int64_t until = held->token == token ? held->until : held->former == token ? held->former_until : 0;
-    return until + ROUNDING_US >= since;
+    for (unsigned i = 0; i < HELD_MAX; i++) {
+        if (held[i].token == token) {
+            return held[i].until + ROUNDING_US >= since;
+        }
+    }
+    return false;
 }
 
 /* Whether a majority of nodes held one tenure of that name, each at some moment since then. */
 static bool was_held(const struct qsim *sim, uint8_t election, uint8_t name, int64_t since)
 {
     for (unsigned node = 0; node < sim->n_nodes; node++) {
-        const struct held *one = &sim->facts[election].held[node][name];
-        unsigned same = 0;
-        unsigned former = 0;
-        for (unsigned other = 0; other < sim->n_nodes; other++) {
-            const struct held *held = &sim->facts[election].held[other][name];
-            same += held_since(held, one->token, since) ? 1 : 0;
-            former += held_since(held, one->former, since) ? 1 : 0;
-        }
-        if (same >= sim->majority || former >= sim->majority) {
-            return true;
+        for (unsigned i = 0; i < HELD_MAX; i++) {
+            uint64_t token = sim->facts[election].held[node][name][i].token;
+            unsigned same = 0;
+            for (unsigned other = 0; other < sim->n_nodes; other++) {
+                same += held_since(sim->facts[election].held[other][name], token, since) ? 1 : 0;
+            }
+            if (same >= sim->majority) {
+                return true;
+            }
         }
     }
     return false;

@@ -378,8 +378,10 @@ static void run_repair(struct call *call)
         call->r->result = QUORUM_RECOVERING;
     } else {
         struct quorum_claim claim = {c->token, c->owner};
-        if (same && quorum_owner_cmp(call->t->claim.owner, c->owner) > 0) {
-            claim.owner = call->t->claim.owner;
+        const struct tenure_key *grant = &call->keys->grant;
+        if (grant->exists && grant->name == call->flight->candidate && grant->claim.token == c->token &&
+            quorum_owner_cmp(grant->claim.owner, c->owner) > 0) {
+            claim.owner = grant->claim.owner;
         }
         call->sim->counters->repairs++;
         write_lease(call, call->flight->candidate, claim);

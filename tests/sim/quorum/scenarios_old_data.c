@@ -259,6 +259,31 @@ void s29_waiting_node_is_fully_scanned_once(struct stage *stage)
     EXPECT(stage, !node_admitted(stage->sim, 2) && status.repairs == 1);
 }
 
+/* Node 0 has stored no term, node 1 loses its data, and node 2 stays down. All agents restart. */
+void s29_only_the_missing_node_has_the_term(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    int64_t granted_at = sim->now;
+    stage_hold(stage, 0, 0);
+    (void)stage_crown(stage, 0, A, TERM_MS);
+    for (unsigned agent = 0; agent < sim->n_agents; agent++) {
+        agent_crash(sim, agent);
+    }
+    sim->nodes[0].memory.max_term_ms = 0;
+    sim->max_term_ms = 10 * TERM_MS;
+    stage_restart(stage, 0, MEMORY_KEPT);
+    stage_restart(stage, 1, MEMORY_EMPTY);
+    node_die(sim, 2);
+    agent_boot(sim, 1);
+    const struct ask *campaign = NULL;
+    do {
+        stage_run(stage, LONG_MS);
+        campaign = stage_campaign(stage, 1, B, TERM_MS, 0);
+        stage_run(stage, TIMEOUT_MS);
+    } while (!stage_elected(campaign) && sim->now < granted_at + (TERM_MS + GRACE_MS) * US_PER_MS);
+    EXPECT(stage, stage_elected(campaign) && sim->now >= granted_at + TERM_MS * US_PER_MS);
+}
+
 /* In cluster mode, a ready node's slot moves to another server while the resync is scanning it. */
 void s29_slot_moves_during_the_scan(struct stage *stage)
 {

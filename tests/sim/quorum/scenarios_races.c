@@ -154,6 +154,23 @@ void s30_release_after_a_handover_finds_no_lease(struct stage *stage)
     EXPECT(stage, stage_said(handover, EA_OK) && stage_said(release, EA_NOT_FOUND));
 }
 
+/* Agent 1 and then a foreign agent renew the lease, which agent 0 restores from its memory and releases (I10). */
+void s30_repair_does_not_hide_a_renewal_from_a_release(struct stage *stage)
+{
+    struct question release = elect_for_release(stage);
+    (void)stage_extend(stage, 1, L, LONG_MS, release.token);
+    stage_run(stage, 20);
+    agent_crash(stage->sim, 1);
+    for (unsigned node = 0; node < stage->sim->n_nodes; node++) {
+        EXPECT(stage, node_foreign_step(stage->sim, node, 0, 2, L, LONG_MS));
+    }
+    stage_restart(stage, 2, MEMORY_KEPT);
+    stage_run(stage, TIMEOUT_MS);
+    (void)stage_put(stage, &release);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_stands(stage, L, release.token) == 3);
+}
+
 /* A slot migration shifts the expiries of the lease keys, in a deployment without foreign agents (I18). */
 void s30_renewal_keeps_a_separated_token(struct stage *stage)
 {

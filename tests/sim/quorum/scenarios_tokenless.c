@@ -166,3 +166,27 @@ void s27_undo_spares_a_foreign_renewal(struct stage *stage)
     stage_run(stage, TIMEOUT_MS + 20);
     EXPECT(stage, stage_lease_on(stage, 0) == L);
 }
+
+/* The campaign finds that a foreign agent has renewed its claim on node 0, claims again, and fails (I10). */
+void s27_second_claim_spares_a_foreign_renewal(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    const struct ask *campaign = stage_campaign(stage, 0, L, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_run(stage, 1);
+    uint64_t token = sim->agents[0].conns[0]->out->copy.token;
+    for (unsigned node = 1; node < sim->n_nodes; node++) { /* another campaign's claims arrive first */
+        struct keys *keys = &sim->nodes[node].memory.keys[0];
+        keys->grant = (struct tenure_key){
+            .exists = true, .name = L, .claim = {token - 1, {1, 1}}, .expires_ms = keys->lease_expires_ms};
+    }
+    stage_run(stage, 1);
+    for (unsigned node = 0; node < sim->n_nodes; node++) {
+        EXPECT(stage, node_foreign_step(sim, node, 0, 2, L, TERM_MS));
+    }
+    stage_run(stage, 2);
+    stage_hold(stage, 0, 1);
+    stage_hold(stage, 0, 2);
+    stage_run(stage, TIMEOUT_MS + 20);
+    EXPECT(stage, stage_said(campaign, EA_UNAVAILABLE) && node_tenure(sim, 0, 0) != NULL);
+}

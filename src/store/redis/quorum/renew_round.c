@@ -81,9 +81,10 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
         s->has_own_lease = true;
         s->committed = false;
         /*
-         * If this attempt has not written to the node, the lease existed before, possibly set by a
+         * A lease that this attempt has not written, or whose claim has lost its token, may be in use through a
          * third-party election agent. Such a lease must never be rolled back (I10).
          */
+        s->written = attempt_tried(a, reply->fence) ? WRITE_NONE : s->written;
         s->had_earlier_lease |= s->written == WRITE_NONE;
         s->expect = (struct quorum_claim){0};
         break;

@@ -306,10 +306,10 @@ static void finish(struct quorum *q, struct attempt *a)
                          : slot_holds(a, s, attempt_hash_name(q, a->names.candidate), a->claim.token);
         missing_nodes |= holds ? 0 : UINT32_C(1) << i;
         /* A ready node may reject the copy, because it is already part of the quorum. */
-        if (restore->cause == NULL && s->was_recovering) {
-            restore->cause = !slot_has_result(a, s)                   ? resync_cause_failed
-                             : s->cmd.verb == QUORUM_REPAIR && !holds ? cause_rejected
-                                                                      : NULL;
+        if (s->was_recovering && !slot_has_result(a, s) && restore->cause != resync_cause_old_grant) {
+            restore->cause = resync_cause_failed;
+        } else if (s->was_recovering && s->cmd.verb == QUORUM_REPAIR && !holds && restore->cause == NULL) {
+            restore->cause = cause_rejected;
         }
     }
     update_known_lease(q, a, missing_nodes);
