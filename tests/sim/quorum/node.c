@@ -595,7 +595,7 @@ static void raise_numbers(struct call *call)
 {
     struct memory *memory = &call->self->memory;
     const struct quorum_command *c = call->c;
-    memory->floor = c->floor > memory->floor ? c->floor : memory->floor;
+    memory->floor = c->verb == QUORUM_NODE_MARK && c->floor > memory->floor ? c->floor : memory->floor;
     memory->ceiling = c->ceiling > memory->ceiling ? c->ceiling : memory->ceiling;
     memory->max_term_ms = c->max_term_ms > memory->max_term_ms ? c->max_term_ms : memory->max_term_ms;
 }

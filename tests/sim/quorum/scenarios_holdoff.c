@@ -1,6 +1,8 @@
 /* Scenario 24: one case for each rule of the hold-off. The node has seen terms of LONG_MS when they start. */
 #include "stage.h"
 
+#define BLANK_WAIT_MS 10000
+
 #define MINUTE_MS INT64_C(60000)
 #define HUGE_MS   300000
 
@@ -166,17 +168,28 @@ static void promote_blank_replica(struct stage *stage)
     replication_promote(stage->sim, 0);
 }
 
-void s24_first_grant_of_a_slot_is_lost(struct stage *stage)
+static void expect_blank_slot_waits(struct stage *stage, int32_t term_ms, int64_t wait_ms)
 {
-    (void)stage_crown(stage, 0, L, LONG_MS);
+    (void)stage_crown(stage, 0, L, term_ms);
     promote_blank_replica(stage);
     restart_agents(stage);
-    EXPECT(stage, !wins(stage, 0, B, LONG_MS));
-    stage_run(stage, 2 * LONG_MS - 500);
+    EXPECT(stage, !wins(stage, 0, B, term_ms));
+    stage_run(stage, wait_ms - 500);
     restart_agents(stage);
-    EXPECT(stage, !wins(stage, 0, B, LONG_MS));
-    stage_run(stage, 500);
-    EXPECT(stage, wins(stage, 0, B, LONG_MS));
+    EXPECT(stage, !wins(stage, 0, B, term_ms));
+    stage_run(stage, 700);
+    EXPECT(stage, wins(stage, 0, B, term_ms));
+}
+
+void s24_first_grant_of_a_slot_is_lost(struct stage *stage)
+{
+    expect_blank_slot_waits(stage, BLANK_WAIT_MS, 2 * (int64_t)BLANK_WAIT_MS);
+}
+
+/* Two short terms do not let the clock pass the tokens of the former primary. */
+void s24_blank_slot_has_a_minimum_wait(struct stage *stage)
+{
+    expect_blank_slot_waits(stage, LONG_MS, BLANK_WAIT_MS);
 }
 
 void s24_slot_is_first_used_much_later(struct stage *stage)
@@ -187,7 +200,7 @@ void s24_slot_is_first_used_much_later(struct stage *stage)
     for (unsigned agent = 0; agent < stage->sim->n_agents; agent++) {
         agent_crash(stage->sim, agent);
     }
-    stage_run(stage, 2 * LONG_MS + 100);
+    stage_run(stage, BLANK_WAIT_MS + 200);
     restart_agents(stage);
     EXPECT(stage, wins(stage, 0, B, LONG_MS));
 }

@@ -17,6 +17,8 @@
  * term, only that election waits longer.
  */
 #define SHARED_TERM_MAX_MS INT64_C(60000)
+/* A blank slot has no floor, so the clock must pass the former primary's tokens, also with that much skew. */
+#define BLANK_TERM_MIN_MS (2 * QUORUM_AHEAD_US / 1000)
 
 /* Returns a lower bound for the current time on the node's clock. */
 static int64_t node_now_ms(const struct quorum *q)
@@ -153,7 +155,7 @@ const struct quorum_holdoff *holdoff_for_blank_slot(struct quorum *q, uint64_t n
         .nonce = nonce,
         .start_ms =
             node->server_loss_ms < now_ms && !q->faults.blank_slot_waits ? node->server_loss_ms : now_ms,
-        .term_ms = max_i64(shared_term_ms(q, 0), shortest_wait_ms(q) / 2),
+        .term_ms = max_i64(shared_term_ms(q, BLANK_TERM_MIN_MS), shortest_wait_ms(q) / 2),
         .factor = 2,
     };
     return &q->holdoff;
