@@ -300,6 +300,14 @@ static void run_set(struct call *call, bool sets)
     }
 }
 
+/* As commit_owner() in common.lua. */
+static struct quorum_owner commit_owner(const struct call *call)
+{
+    const struct keys *keys = call->keys;
+    bool is_separated = call->t == NULL && keys->grant.exists && keys->grant.name == keys->lease;
+    return (struct quorum_owner){call->c->owner.clock, is_separated ? UINT64_MAX : call->c->owner.agent};
+}
+
 static void run_claim(struct call *call)
 {
     const struct quorum_command *c = call->c;
@@ -319,7 +327,7 @@ static void run_claim(struct call *call)
         call->r->result = QUORUM_RECOVERING;
     } else {
         uint64_t former = call->t != NULL && call->t->claimed ? call->t->old_fence : call->keys->fence;
-        write_lease(call, call->flight->candidate, (struct quorum_claim){c->token, c->owner});
+        write_lease(call, call->flight->candidate, (struct quorum_claim){c->token, commit_owner(call)});
         call->keys->grant.claimed = true;
         call->keys->grant.old_fence = former;
         raise_fence(call, c->token, call->keys->lease_expires_ms);
@@ -377,11 +385,9 @@ static void run_repair(struct call *call)
     } else if (call->amnesiac && !very_nonce) {
         call->r->result = QUORUM_RECOVERING;
     } else {
-        struct quorum_claim claim = {c->token, c->owner};
-        const struct tenure_key *grant = &call->keys->grant;
-        if (grant->exists && grant->name == call->flight->candidate && grant->claim.token == c->token &&
-            quorum_owner_cmp(grant->claim.owner, c->owner) > 0) {
-            claim.owner = grant->claim.owner;
+        struct quorum_claim claim = {c->token, c->force ? commit_owner(call) : c->owner};
+        if (same && quorum_owner_cmp(call->t->claim.owner, c->owner) > 0) {
+            claim.owner = call->t->claim.owner;
         }
         call->sim->counters->repairs++;
         write_lease(call, call->flight->candidate, claim);

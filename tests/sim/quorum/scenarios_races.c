@@ -154,11 +154,13 @@ void s30_release_after_a_handover_finds_no_lease(struct stage *stage)
     EXPECT(stage, stage_said(handover, EA_OK) && stage_said(release, EA_NOT_FOUND));
 }
 
-/* Agent 1 and then a foreign agent renew the lease, which agent 0 restores from its memory and releases (I10). */
+/* A foreign agent renews the lease, in variant 1 after agent 1. Agent 0 restores and releases it (I10). */
 void s30_repair_does_not_hide_a_renewal_from_a_release(struct stage *stage)
 {
     struct question release = elect_for_release(stage);
-    (void)stage_extend(stage, 1, L, LONG_MS, release.token);
+    if (stage->variant == 1) {
+        (void)stage_extend(stage, 1, L, LONG_MS, release.token);
+    }
     stage_run(stage, 20);
     agent_crash(stage->sim, 1);
     for (unsigned node = 0; node < stage->sim->n_nodes; node++) {

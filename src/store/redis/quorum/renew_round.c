@@ -81,10 +81,9 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
         s->has_own_lease = true;
         s->committed = false;
         /*
-         * A lease that this attempt has not written, or whose claim has lost its token, may be in use through a
+         * If this attempt has not written to the node, the lease existed before, possibly set by a
          * third-party election agent. Such a lease must never be rolled back (I10).
          */
-        s->written = attempt_tried(a, reply->fence) ? WRITE_NONE : s->written;
         s->had_earlier_lease |= s->written == WRITE_NONE;
         s->expect = (struct quorum_claim){0};
         break;

@@ -24,7 +24,7 @@ local function claim(e, at, display)
   local ago = ended_ago(e)
   record_term(node, ARGV[at + 5], now, e.lease_key)
   local former = e.token and former_fence(e) or text(e.fence_alone)
-  raise_fence(e, tonumber(token), write(e, candidate, token, owner, now + tonumber(ARGV[at + 5]), '\n^' .. former))
+  raise_fence(e, tonumber(token), write(e, candidate, token, commit_owner(e, owner), now + tonumber(ARGV[at + 5]), '\n^' .. former))
   local options = notice(display, at + 6, e, 'elected', token, candidate, ago, ARGV[at + 11])
   changed[e.lease_key] = true
   return options and {'ok', options} or 'ok'

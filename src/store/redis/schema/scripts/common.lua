@@ -62,6 +62,13 @@ local function load(node, at, values, first)
   }
 end
 
+-- Returns the owner under which to commit the stored lease. If a foreign renewal has separated that lease from its grant, the
+-- result matches no operation, so that no undo or release can take the renewal back.
+local function commit_owner(e, owner)
+  local is_separated = not e.token and e.lease and e.tenure and parse(e.tenure, e.lease)
+  return is_separated and string.sub(owner, 1, 17) .. string.rep('f', 16) or owner
+end
+
 -- Lease and tenure, with one expiry, in milliseconds since 1970, which is returned. What is left of this name's own lease
 -- is never shortened. `replaced` stands behind the tenure: what a handover took, or the fence of before a claim.
 local function write(e, name, token, owner, at, replaced)

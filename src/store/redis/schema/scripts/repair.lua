@@ -16,11 +16,9 @@ end
 if is_amnesiac(node) and not seen then
   return {'amnesiac'}
 end
--- After a foreign renewal, the grant no longer commits the lease, but its owner must still prevent an older one's release.
-local stored_token, _, stored_owner = parse(e.tenure or '', candidate)
-if stored_token == token and stored_owner > owner then -- "clock.agent", both padded to one length
-  owner = stored_owner
+if same and e.owner > owner then -- "clock.agent", both padded to one length
+  owner = e.owner
 end
 record_term(node, ARGV[7])
-raise_fence(e, token, write(e, candidate, ARGV[3], owner, ends))
+raise_fence(e, token, write(e, candidate, ARGV[3], force and commit_owner(e, owner) or owner, ends))
 return {'ok'}
