@@ -408,9 +408,17 @@ def test_a_repair_replaces_only_a_lower_tenure_and_only_by_force(node):
 
 def test_a_bare_lease_is_overwritten_only_if_it_is_the_candidates_own(node):
     for who, force, answer in (("B", 1, "other"), ("B", 0, "other"), ("A", 0, "ok"), ("A", 1, "ok")):
+        node.resign("A", 0, owner(1))  # removes the previous round's grant
         node.bare(who)
         assert node.repair("A", 100, owner(1), force=force) == [answer]
         assert (node.lease(), node.tenure()) == (who, f"100 {owner(1)} A" if answer == "ok" else None)
+
+
+def test_no_release_matches_a_repair_after_a_foreign_renewal(node):
+    node.lead(token=100, by=owner(1), px=600_000)
+    node.bare("A")
+    assert node.repair("A", 100, owner(1), force=1) == ["ok"]
+    assert node.resign("A", 100, owner(1)) == ["no", "A", "100"]
 
 
 def test_a_repair_of_the_very_tenure_prolongs_it_and_keeps_the_greater_owner(node):

@@ -270,7 +270,7 @@ void s29_only_the_missing_node_has_the_term(struct stage *stage)
         agent_crash(sim, agent);
     }
     sim->nodes[0].memory.max_term_ms = 0;
-    sim->max_term_ms = 10 * TERM_MS;
+    sim->max_term_ms = 10 * (int64_t)TERM_MS;
     stage_restart(stage, 0, MEMORY_KEPT);
     stage_restart(stage, 1, MEMORY_EMPTY);
     node_die(sim, 2);

@@ -173,6 +173,24 @@ void s30_repair_does_not_hide_a_renewal_from_a_release(struct stage *stage)
     EXPECT(stage, stage_stands(stage, L, release.token) == 3);
 }
 
+/* A renewal without a token finds a campaign's reservations, and only later its claim on node 2 (I8). */
+void s30_late_renewal_spares_a_new_token(struct stage *stage)
+{
+    const struct ask *campaign = stage_campaign(stage, 0, L, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_hold(stage, 0, 0);
+    stage_hold(stage, 0, 1);
+    stage_run(stage, 10);
+    stage_hold(stage, 1, 2);
+    (void)stage_extend(stage, 1, L, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_hold(stage, 1, 1);
+    network_release(stage->sim, 0, 1);
+    stage_run(stage, 10);
+    stage_release(stage, 1);
+    EXPECT(stage, stage_elected(campaign) && stage_stands(stage, L, campaign->result.token) >= 2);
+}
+
 /* A slot migration shifts the expiries of the lease keys, in a deployment without foreign agents (I18). */
 void s30_renewal_keeps_a_separated_token(struct stage *stage)
 {

@@ -195,6 +195,8 @@ static void renew_send(struct quorum *q, struct attempt *a, struct attempt_slot 
     if (attempt_phase(a) == PHASE_RENEW) {
         renew_round_send(q, a, s);
     } else if (attempt_phase(a) == PHASE_CLAIM && s->has_own_lease &&
+               (s->expect.token == a->expected_token ||
+                !claim_must_wait(q, a, s)) && /* I8, for a late reply */
                node_state(&q->nodes[s->cmd.node]) == QUORUM_NODE_READY) {
         attempt_command(a, s, QUORUM_CLAIM, a->deadline)->expect = s->expect;
         attempt_send(q, a, s);
