@@ -259,6 +259,41 @@ void s29_waiting_node_is_fully_scanned_once(struct stage *stage)
     EXPECT(stage, !node_admitted(stage->sim, 2) && status.repairs == 1);
 }
 
+/* Nodes 0 and 1 resume without node 2. Failed renewals have extended a grant on node 0, or in variant 1 on both. */
+void s29_two_nodes_wait_for_a_minority_grant(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    (void)stage_crown(stage, 0, A, LONG_MS);
+    for (unsigned node = 0; node <= stage->variant; node++) {
+        struct keys *keys = &sim->nodes[node].memory.keys[0];
+        keys->lease_expires_ms = keys->grant.expires_ms = node_ms(sim, node) + TERM_MS;
+    }
+    if (stage->variant == 0) {
+        stage_delete_lease(stage, 1, A);
+    }
+    node_die(sim, 2);
+    stage_restart(stage, 0, MEMORY_KEPT);
+    stage_restart(stage, 1, MEMORY_KEPT);
+    stage_run(stage, TERM_MS - TIMEOUT_MS);
+    EXPECT(stage, node_admitted(sim, 0) == (stage->variant == 1));
+    stage_run(stage, GRACE_MS);
+    EXPECT(stage, node_admitted(sim, 0) && node_admitted(sim, 1));
+}
+
+/* Only node 2 had a ceiling that is far ahead of the agents' clocks. They read it before that node stopped. */
+void s29_floor_covers_an_unreachable_ceiling(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    sim->nodes[2].memory.ceiling += TERM_MS * US_PER_MS;
+    uint64_t ceiling = sim->nodes[2].memory.ceiling;
+    stage_run(stage, LONG_MS);
+    node_die(sim, 2);
+    stage_restart(stage, 0, MEMORY_EMPTY);
+    stage_restart(stage, 1, MEMORY_EMPTY);
+    stage_run(stage, GRACE_MS);
+    EXPECT(stage, node_admitted(sim, 0) && sim->nodes[0].memory.floor >= ceiling);
+}
+
 /* Node 0 has stored no term, node 1 loses its data, and node 2 stays down. All agents restart. */
 void s29_only_the_missing_node_has_the_term(struct stage *stage)
 {

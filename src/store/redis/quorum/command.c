@@ -1,10 +1,8 @@
-/* Marker comparisons, and the names of commands, results and node states. */
+/* Marker comparisons, and the names of commands and results. */
 #include "store/redis/quorum/command.h"
 
 #include <assert.h>
 #include <string.h>
-
-#include "store/redis/quorum/quorum.h"
 
 bool quorum_marker_equal(const struct quorum_marker *a, const struct quorum_marker *b)
 {
@@ -35,15 +33,4 @@ const char *quorum_result_name(enum quorum_result result)
     static_assert(sizeof(names) / sizeof(names[0]) == QUORUM_RESULT_COUNT, "a word for each answer");
     assert(result < QUORUM_RESULT_COUNT);
     return names[result];
-}
-
-const char *quorum_node_state_name(enum quorum_node_state state)
-{
-    static const char *const names[] = {
-#define NODE_STATE(name, text) text,
-        QUORUM_NODE_STATES(NODE_STATE)
-#undef NODE_STATE
-    };
-    assert(state < QUORUM_NODE_STATE_COUNT);
-    return names[state];
 }

@@ -35,7 +35,7 @@ struct quorum_now {
 };
 
 /*
- * The states of a node, as NODE_STATE(NAME, text).
+ * The states of a node:
  *
  *   down        not connected
  *   checking    connected; its marker is being read to find out whether it has lost data
@@ -46,18 +46,13 @@ struct quorum_now {
  * A new connection leads to checking or unfit, and checking leads to ready or recovering. A recovering node
  * becomes ready once its leases are restored. Any sign of data loss leads back to checking.
  */
-#define QUORUM_NODE_STATES(NODE_STATE)   \
-    NODE_STATE(DOWN, "down")             \
-    NODE_STATE(CHECKING, "checking")     \
-    NODE_STATE(RECOVERING, "recovering") \
-    NODE_STATE(READY, "ready")           \
-    NODE_STATE(UNFIT, "unfit")
-
 enum quorum_node_state {
-#define NODE_STATE(name, text) QUORUM_NODE_##name,
-    QUORUM_NODE_STATES(NODE_STATE)
-#undef NODE_STATE
-        QUORUM_NODE_STATE_COUNT
+    QUORUM_NODE_DOWN,
+    QUORUM_NODE_CHECKING,
+    QUORUM_NODE_RECOVERING,
+    QUORUM_NODE_READY,
+    QUORUM_NODE_UNFIT,
+    QUORUM_NODE_STATE_COUNT
 };
 
 const char *quorum_node_state_name(enum quorum_node_state state);

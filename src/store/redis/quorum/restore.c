@@ -246,10 +246,26 @@ static bool restore_from_memory(struct quorum *q, struct attempt *a, const struc
     return true;
 }
 
+/* Returns true if a recovering node has a grant that no majority of the replies shows. */
+static bool has_minority_grant(const struct quorum *q, const struct attempt *a)
+{
+    bool found = false;
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct attempt_slot *s = &a->slots[i];
+        unsigned holding = 0;
+        (void)attempt_count_same_name(q, a, s, &holding);
+        found |= slot_is_current(a, s) && s->was_recovering && s->seen.token != 0 && holding < q->majority;
+    }
+    return found;
+}
+
 /* Applies the cases at the top of this file. Returns why the recovering nodes must wait, or NULL. */
 static const char *decide(struct quorum *q, struct attempt *a)
 {
     struct restore_counts counts = count_replies(q, a, STR(""), 0);
+    if (restore_of(a)->is_for_resync && !nodes_cover_every_majority(q)) { /* such a resync never succeeds */
+        return has_minority_grant(q, a) ? resync_cause_old_grant : NULL;
+    }
     if ((counts.replied < q->n && counts.ready < q->recovery_quorum) ||
         restore_of(a)->node_generation != q->node_generation) {
         return resync_cause_failed; /* the replies can miss the active lease, or predate a loss of data */

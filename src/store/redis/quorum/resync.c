@@ -18,6 +18,7 @@
 #define RETRY_MAX_US 1500000
 
 const char resync_cause_failed[] = "a node failed or timed out while active leases were being restored";
+const char resync_cause_unreachable[] = "too few nodes are reachable to restore it";
 
 /*
  * Returns true if the scan for this node can start. The scan waits for one operation timeout after the
@@ -160,16 +161,20 @@ void resync_abort(struct quorum *q, const struct node *node)
 void resync_poll(struct quorum *q)
 {
     struct resync *resync = &q->resync;
+    unsigned n_usable = node_count(q, QUORUM_NODE_READY) + node_count(q, QUORUM_NODE_RECOVERING);
+    bool can_restore = nodes_cover_every_majority(q); /* otherwise, one scan looks for old grants (I17) */
     bool wanted = false;
     bool has_blocker =
         resync->cause != NULL && resync->cause != resync_cause_failed && resync->blocker.election.n > 0;
-    if (q->n == 1 || resync->is_active || !nodes_cover_every_majority(q) ||
+    if (q->n == 1 || resync->is_active || n_usable < q->majority ||
         mono_before(q->now.mono, resync->retry_at)) {
         return;
     }
     for (unsigned i = 0; i < q->n; i++) {
         struct node *node = &q->nodes[i];
-        bool is_due = node_state(node) == QUORUM_NODE_RECOVERING && !node->is_resynced && may_start(q, node);
+        bool is_due = node_state(node) == QUORUM_NODE_RECOVERING && !node->is_resynced &&
+                      may_start(q, node) &&
+                      (can_restore || node->wait_cause == NULL || stops_scan(node->wait_cause));
         node->resync_nonce = is_due ? node->marker.nonce : 0;
         wanted = wanted || is_due;
         has_blocker &= !is_due || node->wait_cause == resync->cause; /* a new recovery needs a scan */
@@ -179,7 +184,7 @@ void resync_poll(struct quorum *q)
     }
     resync->is_active = true;
     resync->known_cause = has_blocker ? resync->cause : NULL;
-    resync->cause = NULL;
+    resync->cause = can_restore ? NULL : resync_cause_unreachable;
     resync->cursor = 0;
     map_init(&resync->seen);
     arena_init(&resync->seen_nodes, NULL, 0);
