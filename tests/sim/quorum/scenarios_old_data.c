@@ -280,6 +280,30 @@ void s29_two_nodes_wait_for_a_minority_grant(struct stage *stage)
     EXPECT(stage, node_admitted(sim, 0) && node_admitted(sim, 1));
 }
 
+/* Nodes 0 and 2 agree on a resigned lease, which failed renewals have extended. Node 1 returns after the wait. */
+void s29_two_nodes_do_not_confirm_an_old_grant(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    int64_t granted_at;
+    (void)replace_leader_unseen(stage, B, &granted_at);
+    for (unsigned agent = 1; agent < sim->n_agents; agent++) {
+        sim->swarm.parted_until[agent][1] = sim->now + (TERM_MS + GRACE_MS) * US_PER_MS;
+        network_cut(sim, agent, 1, 0);
+    }
+    stage_restart(stage, 0, MEMORY_OLD);
+    for (unsigned node = 0; node <= 2; node += 2) {
+        struct keys *keys = &sim->nodes[node].memory.keys[0];
+        keys->lease_expires_ms = keys->grant.expires_ms = node_ms(sim, node) + 2 * (int64_t)TERM_MS;
+    }
+    stage_run(stage, TERM_MS + GRACE_MS - 100);
+    for (unsigned agent = 1; agent < sim->n_agents; agent++) {
+        EXPECT(stage,
+               sim->agents[agent].quorum->nodes[0].wait_cause == NULL); /* a full scan must come first */
+    }
+    stage_run(stage, OLD_MS);
+    EXPECT(stage, stage_state(stage, 1, 1) == QUORUM_NODE_READY && !node_admitted(sim, 0));
+}
+
 /* Only node 2 had a ceiling that is far ahead of the agents' clocks. They read it before that node stopped. */
 void s29_floor_covers_an_unreachable_ceiling(struct stage *stage)
 {

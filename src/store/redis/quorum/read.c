@@ -66,9 +66,7 @@ static bool has_no_leader(const struct quorum *q, const struct attempt *a)
         bool is_reliable = slot_has_result(a, s) && !s->was_recovering;
         n_reliable += is_reliable ? 1 : 0;
         unsigned n = count_name(q, a, s->name_hash);
-        if (is_reliable && n > max_count) {
-            max_count = n;
-        }
+        max_count = is_reliable && n > max_count ? n : max_count;
     }
     return max_count + (q->n - n_reliable) < q->majority;
 }

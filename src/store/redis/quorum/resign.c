@@ -140,10 +140,8 @@ static struct resign_counts count_replies(const struct quorum *q, const struct a
             continue;
         }
         counts.sealed += is_sealed(a, s) ? 1 : 0;
-        counts.other_owner += s->result == QUORUM_NO && s->has_own_lease &&
-                                      s->seen.token == a->expected_token && a->expected_token != 0
-                                  ? 1
-                                  : 0;
+        bool has_token = a->expected_token != 0 && s->seen.token == a->expected_token;
+        counts.other_owner += s->has_own_lease && has_token ? 1 : 0;
         /*
          * A recovering node may have lost the lease, so its reply does not show that there was none. The
          * candidate's uncommitted lease can still receive the token, which a slower node may confirm.

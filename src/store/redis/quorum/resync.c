@@ -172,9 +172,10 @@ void resync_poll(struct quorum *q)
     }
     for (unsigned i = 0; i < q->n; i++) {
         struct node *node = &q->nodes[i];
+        bool needs_check =
+            node->in_majority_loss && (node->wait_cause == NULL || stops_scan(node->wait_cause));
         bool is_due = node_state(node) == QUORUM_NODE_RECOVERING && !node->is_resynced &&
-                      may_start(q, node) &&
-                      (can_restore || node->wait_cause == NULL || stops_scan(node->wait_cause));
+                      may_start(q, node) && (can_restore || needs_check);
         node->resync_nonce = is_due ? node->marker.nonce : 0;
         wanted = wanted || is_due;
         has_blocker &= !is_due || node->wait_cause == resync->cause; /* a new recovery needs a scan */
