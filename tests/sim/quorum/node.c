@@ -454,6 +454,11 @@ static void run_resign(struct call *call)
         if (call->t != NULL && call->sim->mutation != MUTATION_RESIGN_KEEPS_SAVED) {
             forget_replaced(call);
         }
+        struct tenure_key *grant = &call->keys->grant;
+        if (c->token != 0 && c->token < seen.token && c->owner.clock == 0 && grant->claimed &&
+            grant->old_fence <= c->token) {
+            grant->old_fence = c->token + 1;
+        }
         call->r->result = QUORUM_NO;
         reply_holder(call);
         return;

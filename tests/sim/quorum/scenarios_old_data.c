@@ -462,12 +462,14 @@ void s31_copy_needs_a_recovery_quorum(struct stage *stage)
 {
     struct qsim *sim = stage->sim;
     sim->nodes[1].memory.registers[REGISTER_CHECKPOINT] = 1;
+    agent_crash(sim, 1);
+    agent_crash(sim, 2);
     stage_restart(stage, 0, MEMORY_EMPTY);
-    stage_run(stage, TIMEOUT_MS / 2);
-    sim->nodes[1].stopped_until = sim->now + GRACE_MS * US_PER_MS;
-    for (unsigned agent = 0; agent < sim->n_agents; agent++) {
-        network_cut(sim, agent, 1, 0);
+    for (unsigned ms = 0; ms < GRACE_MS && !sim->agents[0].quorum->nodes[0].is_resynced; ms++) {
+        stage_run(stage, 1);
     }
+    sim->nodes[1].stopped_until = sim->now + GRACE_MS * US_PER_MS;
+    network_cut(sim, 0, 1, 0);
     stage_run(stage, GRACE_MS + LONG_MS);
     EXPECT(stage, node_admitted(sim, 0) && sim->nodes[0].memory.registers[REGISTER_CHECKPOINT] == 1);
 }

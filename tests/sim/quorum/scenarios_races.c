@@ -191,6 +191,26 @@ void s30_late_renewal_spares_a_new_token(struct stage *stage)
     EXPECT(stage, stage_elected(campaign) && stage_stands(stage, L, campaign->result.token) >= 2);
 }
 
+/* A resignation counts node 2 for B's later claim, which is then undone (I12). Variant 1 sends no token. */
+void s30_undo_of_a_later_claim_keeps_the_resignation(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    stage_hold(stage, 0, 2);
+    uint64_t token = stage_crown(stage, 0, L, LONG_MS);
+    agent_crash(sim, 0);
+    stage_delete_lease(stage, 1, L);
+    (void)stage_campaign(stage, 2, B, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_hold(stage, 2, 1);
+    stage_run(stage, 10);
+    EXPECT(stage, node_tenure(sim, 2, 0) != NULL && stage_lease_on(stage, 2) == B);
+    stage_hold(stage, 1, 1);
+    const struct ask *resignation = stage_resign(stage, 1, L, stage->variant == 0 ? token : 0);
+    stage_run(stage, TIMEOUT_MS + 20);
+    EXPECT(stage, stage_said(resignation, EA_OK) && node_tenure(sim, 2, 0) == NULL);
+    EXPECT(stage, sim->nodes[2].memory.keys[0].fence > token);
+}
+
 /* A slot migration shifts the expiries of the lease keys, in a deployment without foreign agents (I18). */
 void s30_renewal_keeps_a_separated_token(struct stage *stage)
 {

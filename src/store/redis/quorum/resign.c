@@ -93,17 +93,14 @@ static bool is_fenced(const struct attempt *a, const struct attempt_slot *s)
 }
 
 /*
- * Returns true if a RESIGN with `force` would make this node reject the resigned token. That holds in three
- * cases:
- *
- *  - The node has no lease.
- *  - The node has deleted the lease, but still accepts its token.
- *  - The node has a lease without a token. If it is the candidate's, its claim may still be in flight.
+ * Returns true if a RESIGN with `force` would make this node reject the resigned token. The node has no lease,
+ * one without a token, or a later one that can be undone, or it has deleted the lease but accepts its token.
  */
 static bool force_raises_fence(const struct attempt *a, const struct attempt_slot *s)
 {
-    bool is_uncommitted = s->result == QUORUM_NO && s->seen.token == 0;
-    return s->result == QUORUM_NONE || is_uncommitted || (s->result == QUORUM_OK && !is_fenced(a, s));
+    bool is_later = s->seen.token > a->expected_token && !has_owner_condition(a);
+    return s->result == QUORUM_NONE || (s->result == QUORUM_NO && (s->seen.token == 0 || is_later)) ||
+           (s->result == QUORUM_OK && !is_fenced(a, s));
 }
 
 /*
@@ -117,9 +114,9 @@ static bool force_raises_fence(const struct attempt *a, const struct attempt_slo
  */
 static bool is_sealed(const struct attempt *a, const struct attempt_slot *s)
 {
-    bool later = s->result == QUORUM_NO && s->seen.token > a->expected_token && !has_owner_condition(a);
-    bool was_forced = force_raises_fence(a, s) && s->cmd.force && s->cmd.token >= a->expected_token;
-    return is_fenced(a, s) || later || was_forced;
+    bool needs_no_force = s->result == QUORUM_NO && s->seen.token != 0; /* a later lease */
+    bool has_effect = (s->cmd.force || needs_no_force) && s->cmd.token >= a->expected_token;
+    return is_fenced(a, s) || (force_raises_fence(a, s) && has_effect);
 }
 
 /* Node counts that summarize the replies to RESIGN. */

@@ -24,6 +24,15 @@ local function forget_replaced()
   end
 end
 
+-- Raises the fence that the undo of a later claim would restore, so that no late repair can put the resigned lease back.
+local function raise_former_fence()
+  local former = token > 0 and token < e.token and owner == '' and former_fence(e)
+  if former and tonumber(former) <= token then
+    call('DEL', e.tenure_key)
+    call('SET', e.tenure_key, string.match(e.tenure, '^[^\n]*') .. '\n^' .. text(token + 1), 'PXAT', text(e.expires))
+  end
+end
+
 if not e.token and token > 0 and ARGV[5] == '1' then
   raise_fence(e, token + 1)
 end
@@ -33,6 +42,7 @@ end
 if e.lease ~= candidate or (token > 0 and e.token ~= token) or (owner ~= '' and e.owner ~= owner) then
   if e.token then
     forget_replaced()
+    raise_former_fence()
   end
   return {'no', e.lease, e.token or 0}
 end
