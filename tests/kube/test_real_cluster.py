@@ -347,15 +347,28 @@ def test_an_evicted_leader_is_replaced_only_with_delete_on_the_lease(cluster, el
     assert second.leads() == (source in ROLES)
 
 
+def prolong_foreground_deletion(cluster, namespace, name):
+    """Without a blocking dependent, the garbage collector can finish with the pod before it examines the Lease, which it then keeps."""
+    owner = {"apiVersion": "v1", "kind": "Pod", "name": name, "uid": cluster.get("Pod", name, namespace)["metadata"]["uid"]}
+    blocker = {"name": "blocker", "finalizers": ["example.com/test"], "ownerReferences": [{**owner, "blockOwnerDeletion": True}]}
+    orphan = {"name": "orphan", "ownerReferences": [{**owner, "name": "missing", "uid": "missing"}]}
+    for metadata in (blocker, orphan):
+        cluster.put({"kind": "Lease", "metadata": metadata}, namespace)
+    wait_for(lambda: cluster.get("Lease", "orphan", namespace) is None, "the garbage collector to see all earlier Leases", 60)
+
+
 def test_a_follower_waits_for_a_leader_that_is_deleted_in_the_foreground(cluster, controllers, electors):
     token = bind_account(cluster, "foreground", rules_of("guide"))
     first = start_sidecar(cluster, electors, "foreground", token, "first")
     wait_for(first.leads, "the first leader")
     second = start_sidecar(cluster, electors, "foreground", token, "second")
     wait_for(lambda: second.leader == "first", "the follower to see it")
+    prolong_foreground_deletion(cluster, "foreground", "first")
     cluster.remove("Pod", "first", "foreground", propagationPolicy="Foreground", gracePeriodSeconds=600)
     wait_for(lambda: second.leads() or says(second, WAITING), "the garbage collector to delete the Lease", 60)
     assert cluster.get("Lease", "my-app", "foreground") is None
+    assert not second.leads()
+    cluster.put({"kind": "Lease", "metadata": {"name": "blocker", "finalizers": []}}, "foreground")
     cluster.remove("Pod", "first", "foreground", gracePeriodSeconds=0)
     wait_for(second.leads, "the failover")
 
