@@ -4,7 +4,7 @@ import pytest
 from harness.agent import Agent
 from harness.rest_calls import campaign
 from harness.clock import advance_until
-from harness.program import wait_for
+from harness.program import NotYet, wait_for
 from harness.redis import Server
 
 
@@ -89,9 +89,15 @@ def make_cluster(servers, count=3, *options, spares=0):
         for node in nodes[1:]:
             introduce(nodes[0], node)
             introduce(node, nodes[0])
-        return all(map(has_joined, nodes))
+        return all(map(has_joined, nodes)) or NotYet("\n".join(node.call("CLUSTER", "NODES") for node in nodes))
 
+    # A server learns another's slots only from a direct ping, which is certain only after half of cluster-node-timeout.
+    timeout = nodes[0].call("CONFIG", "GET", "cluster-node-timeout")[1]
+    for node in nodes:
+        node.call("CONFIG", "SET", "cluster-node-timeout", min(int(timeout), 2000))
     advance_until(is_formed, "the cluster", 30)
+    for node in nodes:
+        node.call("CONFIG", "SET", "cluster-node-timeout", timeout)
     for master, spare in zip(nodes, nodes[count:]):
         spare.call("CLUSTER", "REPLICATE", master.call("CLUSTER", "MYID"))
     advance_until(lambda: all("master_link_status:up" in spare.call("INFO", "replication") for spare in nodes[count:]), "the replicas", 30)
