@@ -21,7 +21,11 @@ endforeach
 executable('election_rig', '../../integration/election_rig.c', dependencies: [election_dep, threads_dep])
 
 # Looks at what the library does to the process that it is in.
-executable('election_guest', '../../integration/election_guest.c', dependencies: [election_dep, threads_dep])
+guest_sources = ['../../integration/election_guest.c']
+if get_option('b_sanitize') == 'thread'
+  guest_sources += '../../integration/tsan_close.c'
+endif
+executable('election_guest', guest_sources, dependencies: [election_dep, threads_dep])
 
 # Its own malloc() is in the way of the sanitizers' one.
 if get_option('b_sanitize') == 'none'
