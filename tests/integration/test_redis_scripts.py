@@ -102,8 +102,8 @@ class Node:
     def repair(self, who, token, by, force=0, nonce=0, px=5000):
         return self.script("repair", self.KEYS, MARKER, who, token, by, force, nonce, px)
 
-    def undo(self, who, *tried, px=3000, nonce=0):
-        return self.script("undo", self.KEYS, MARKER, who, nonce, px, *[word for claim in tried for word in claim])
+    def undo(self, who, *tried, px=3000, nonce=0, max_fence=0):
+        return self.script("undo", self.KEYS, MARKER, who, nonce, px, max_fence, *[word for claim in tried for word in claim])
 
     def resign(self, who, token=0, by="", force=0):
         return self.script("resign", self.KEYS + self.DISPLAY, MARKER, who, token, by, force, *self.NOTICE)
@@ -356,7 +356,7 @@ def test_a_recovering_node_reports_that_for_a_missing_lease_or_token(node):
     node.call("DEL", "p/tenure/default/e")
     assert node.look("A", owner(1))[0] == "amnesiac"
     node.call("DEL", "p/e")
-    assert node.look("A", owner(1)) == ["amnesiac"]
+    assert node.look("A", owner(1)) == ["amnesiac", "100"]
 
 
 @pytest.mark.parametrize("spoil", [
@@ -499,6 +499,14 @@ def test_an_undo_leaves_what_a_foreign_agent_prolonged_or_gave(node):
         node.call("SET", "p/e", "A", *expiry)
         assert node.undo("A") == ["ok"]
         assert node.lease() == "A", "no set of ours lasts so long"
+
+
+@pytest.mark.parametrize("max_fence, lease", [(0, None), (99, "A"), (100, None), (101, None)])
+def test_an_undo_spares_a_lease_without_a_token_if_the_fence_has_risen(node, max_fence, lease):
+    node.lead(token=100, px=3000)
+    node.call("DEL", "p/tenure/default/e")
+    assert node.undo("A", px=60000, max_fence=max_fence) == ["ok"]
+    assert node.lease() == lease
 
 
 def test_an_undo_never_touches_anothers_lease(node):

@@ -78,6 +78,7 @@ static void add_command(struct buf *out, const struct quorum_command *c)
     ADD_NUMBER(out, c, exact);
     ADD_NUMBER(out, c, nonce);
     ADD_NUMBER(out, c, expires_ms);
+    ADD_NUMBER(out, c, max_fence);
     for (unsigned i = 0; i < c->n_tried; i++) {
         add_number(out, "tried", (int64_t)c->tried[i].token);
         add_owner(out, "by", c->tried[i].owner);

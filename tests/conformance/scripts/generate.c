@@ -93,6 +93,7 @@ static void generate_undo(struct script_test *test, const struct keys *keys, str
     if (keys->lease != NOBODY && chance(test, 50)) {
         c->term_ms = around(test, keys->lease_expires_ms - node_ms(test->sim, 0));
     }
+    c->max_fence = keys->fence > 0 && chance(test, 50) ? keys->fence - below(test, 2) : 0;
     c->n_tried = (unsigned)below(test, QUORUM_CLAIMS_MAX + 1);
     for (unsigned i = 0; i < c->n_tried; i++) {
         c->tried[i] = stored_claim(test, keys);

@@ -343,6 +343,7 @@ static void run_look(struct call *call)
     if (call->keys->lease == NOBODY || (call->t == NULL && call->amnesiac) ||
         (c->exact && !final && call->sim->mutation != MUTATION_LOOK_IN_RECOVERY)) {
         r->result = call->amnesiac ? QUORUM_RECOVERING : QUORUM_MISSING;
+        r->raw_fence = call->amnesiac && (final || !c->exact) ? call->keys->fence : 0;
     } else if (call->keys->lease != call->flight->candidate) {
         r->result = QUORUM_OTHER;
         r->left_ms = call->keys->lease_expires_ms - call->now_ms;
@@ -401,7 +402,8 @@ static void run_undo(struct call *call)
     const struct tenure_key *tenure = &call->keys->grant; /* whether it counts or not */
     bool named = tenure->exists && tenure->name == call->keys->lease;
     bool brief = call->keys->lease_expires_ms - call->now_ms <= c->term_ms;
-    bool ours = (!named && brief) || call->sim->mutation == MUTATION_UNDO_BY_NAME;
+    bool was_granted = c->max_fence != 0 && call->keys->fence > c->max_fence;
+    bool ours = (!named && brief && !was_granted) || call->sim->mutation == MUTATION_UNDO_BY_NAME;
     bool committed = call->t != NULL || (named && call->sim->mutation == MUTATION_UNDO_AFTER_FOREIGN);
     for (unsigned i = 0; i < c->n_tried && committed && !ours; i++) {
         ours = tenure->claim.token == c->tried[i].token &&

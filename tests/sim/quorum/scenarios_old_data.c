@@ -110,6 +110,29 @@ void s29_old_data_confirms_no_leader(struct stage *stage)
     EXPECT(stage, stage_said(ask, EA_UNAVAILABLE));
 }
 
+/* Only node 1 knows that the lease has ended, and it restarts too. Its floor alone would not stop a renewal. */
+void s29_recovering_node_knows_the_resignation(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    bool has_resigned = stage->variant == 0;
+    uint64_t token = stage_crown(stage, 0, A, TERM_MS);
+    sim->nodes[0].snapshot = sim->nodes[0].memory;
+    stage_hold(stage, 0, 2);
+    if (has_resigned) {
+        (void)stage_resign(stage, 0, A, token);
+        stage_run(stage, 20);
+    }
+    agent_crash(sim, 0);
+    stage_delete_lease(stage, 1, A);
+    sim->nodes[1].memory.floor = token + 1;
+    stage_restart(stage, 0, MEMORY_OLD);
+    stage_restart(stage, 1, MEMORY_KEPT);
+    stage_run(stage, TIMEOUT_MS / 2);
+    const struct ask *renewal = stage_extend(stage, 1, A, TERM_MS, token);
+    stage_run(stage, 20);
+    EXPECT(stage, stage_said(renewal, has_resigned ? EA_UNAVAILABLE : EA_OK));
+}
+
 /* The lease is on a bare majority, of which one node restarts: empty, or in variant 1 with its data. */
 void s29_renewal_settles_an_unverified_lease(struct stage *stage)
 {

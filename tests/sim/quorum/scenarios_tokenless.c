@@ -167,6 +167,26 @@ void s27_undo_spares_a_foreign_renewal(struct stage *stage)
     EXPECT(stage, stage_lease_on(stage, 0) == L);
 }
 
+/* Another agent commits a reservation, a foreign one renews it, and the undo arrives after the grant expired (I10). */
+void s27_late_undo_spares_a_lease_without_a_grant(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    stage_hold(stage, 0, 1);
+    stage_hold(stage, 0, 2);
+    (void)stage_campaign(stage, 0, L, LONG_MS, 0);
+    stage_run(stage, 10);
+    (void)stage_crown(stage, 1, L, LONG_MS);
+    stage_run(stage, TIMEOUT_MS - 100);
+    stage_hold(stage, 0, 0);
+    stage_run(stage, 200);
+    sim->nodes[0].memory.keys[0].grant.exists = false;
+    EXPECT(stage, node_foreign_step(sim, 0, 0, 2, L, TIMEOUT_MS));
+    uint64_t undos = sim->counters->undos;
+    network_release(sim, 0, 0);
+    stage_run(stage, 20);
+    EXPECT(stage, sim->counters->undos > undos && stage_lease_on(stage, 0) == L);
+}
+
 /* The campaign finds that a foreign agent has renewed its claim on node 0, claims again, and fails (I10). */
 void s27_second_claim_spares_a_foreign_renewal(struct stage *stage)
 {

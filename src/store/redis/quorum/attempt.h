@@ -60,12 +60,8 @@ struct attempt_slot {
     enum refill refill;
     uint64_t name_hash; /* hash of the lease holder's name, or 0 if there is no lease */
     uint64_t fence;
-    /*
-     * The highest token that the node has accepted for this election. `fence` is the value that a new token
-     * must exceed. It can be higher than raw_fence, because a node can also have a minimum token for all
-     * elections.
-     */
-    uint64_t raw_fence;
+    uint64_t raw_fence;      /* the election's own fence, without the node's floor */
+    uint64_t reserved_fence; /* raw_fence when a SET of this attempt last wrote the lease */
     /* the node's lease as last reported: its token, and the operation that wrote it */
     struct quorum_claim seen;
     /*

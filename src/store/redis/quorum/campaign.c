@@ -153,6 +153,8 @@ static void send_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
      * removes it soon.
      */
     cmd->term_ms = s->written == WRITE_POSSIBLE ? 0 : reservation_ms(q, a);
+    /* A foreign renewal outlives its grant, which leaves only a higher fence. A resignation adds just 1. */
+    cmd->max_fence = q->options.has_foreign_agents ? s->reserved_fence + 1 : 0;
     /* A claim that has committed an earlier lease must stay, even if a later SET needs this undo. */
     cmd->n_tried =
         s->had_earlier_lease && !q->faults.undo_earlier_lease && !q->faults.undo_adopted ? 0 : a->n_tried;
@@ -203,6 +205,7 @@ static void record_set(struct quorum *q, struct attempt *a, struct attempt_slot 
         s->has_own_lease = true;
         s->had_earlier_lease = false;
         s->is_reserved = true;
+        s->reserved_fence = reply->fence;
         break;
     case QUORUM_NAME:
         s->name_hash = attempt_hash_name(q, reply->name);

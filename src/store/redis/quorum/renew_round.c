@@ -72,6 +72,7 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
     s->has_reply = true;
     s->result = is_valid ? reply->result : QUORUM_FAILED;
     s->fence = reply->fence;
+    s->raw_fence = reply->raw_fence;
     s->seen = (struct quorum_claim){.token = reply->token};
     switch (s->result) {
     case QUORUM_OK:
@@ -127,7 +128,7 @@ static bool is_corroborated(const struct quorum *q, const struct attempt *a, uin
             s->seen.token == token ? s->result == QUORUM_OK : max_u64(s->seen.token, s->fence) <= token;
         is_latest &= slot_has_result(a, s) && s->result != QUORUM_RECOVERING
                          ? agrees
-                         : !s->in_flight && token == a->request->token;
+                         : !s->in_flight && token == a->request->token && s->raw_fence <= token;
     }
     return is_latest || q->faults.renew_old_data || q->faults.adopt_old_data;
 }

@@ -184,6 +184,7 @@ static enum err read_not_renewed(const struct resp_value *value, struct quorum_r
         reply->fence = number_of(&value->items[1]);
         return EA_OK;
     case QUORUM_RECOVERING:
+        reply->raw_fence = value->type == RESP_ARRAY && value->n > 1 ? number_of(&value->items[1]) : 0;
         return EA_OK;
     default:
         return EA_PROTOCOL;

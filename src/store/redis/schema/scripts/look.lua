@@ -28,9 +28,9 @@ local function look(at, known)
     return 'amnesiac'
   end
   local candidate, owner = ARGV[at], ARGV[at + 1]
-  local fence, lease, expires, token, digits, held_by = facts(node, at, known, at - 1)
+  local fence, lease, expires, token, digits, held_by, _, fence_alone = facts(node, at, known, at - 1)
   if not token and is_amnesiac(node) then -- a reservation may have taken the place of a lost lease
-    return 'amnesiac'
+    return {'amnesiac', fence_alone}
   end
   if not lease then
     return {'missing', fence}

@@ -1,12 +1,13 @@
--- ARGV: marker, candidate, nonce that the node must be under or 0, the most that a bare lease of ours has left, then token
--- and owner of each claim that was tried
+-- ARGV: marker, candidate, nonce that the node must be under or 0, the most that a bare lease of ours has left, the highest
+-- fence beside such a lease or 0, then token and owner of each claim that was tried
 local node = load_node()
 local e = load(node, 2)
 if e.lease == ARGV[2] and (ARGV[3] == '0' or is_under(node.marker, ARGV[3])) then
   -- A lease that a foreign agent has prolonged has a tenure that does not count, and is no less the leader's.
   local is_named = e.token or e.tenure and parse(e.tenure, e.lease)
-  local ours = not is_named and e.expires >= 0 and e.expires - now_ms() <= tonumber(ARGV[4])
-  for i = 5, #ARGV, 2 do
+  local ours = not is_named and e.expires >= 0 and e.expires - now_ms() <= tonumber(ARGV[4]) and
+    (ARGV[5] == '0' or e.fence_alone <= tonumber(ARGV[5]))
+  for i = 6, #ARGV, 2 do
     ours = ours or (e.token == tonumber(ARGV[i]) and e.owner == ARGV[i + 1])
   end
   if ours then
