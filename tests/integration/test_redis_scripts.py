@@ -519,6 +519,15 @@ def test_an_undo_never_touches_anothers_lease(node):
 
 # --- resign ---
 
+@pytest.mark.parametrize("token, force, fence", [(95, 0, "90"), (95, 1, "96"), (80, 1, "90"), (105, 1, "90")])
+def test_only_a_confirmed_resignation_raises_the_fence_that_an_undo_restores(node, token, force, fence):
+    node.call("SET", "p/fence/default/e", 90, "PX", 60000)
+    node.lead("B", token=100, by=owner(1))
+    assert node.resign("A", token, force=force)[0] == "no"
+    assert node.undo("B", (100, owner(1))) == ["ok"]
+    assert node.fence() == fence
+
+
 def test_a_resignation_raises_the_fence_above_its_token(node):
     node.lead(token=100)
     assert node.resign("A", 100) == ["ok", "100"]

@@ -457,7 +457,7 @@ static void run_resign(struct call *call)
             forget_replaced(call);
         }
         struct tenure_key *grant = &call->keys->grant;
-        if (c->token != 0 && c->token < seen.token && c->owner.clock == 0 && grant->claimed &&
+        if (c->force && c->token != 0 && c->token < seen.token && c->owner.clock == 0 && grant->claimed &&
             grant->old_fence <= c->token) {
             grant->old_fence = c->token + 1;
         }

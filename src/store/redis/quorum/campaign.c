@@ -153,7 +153,10 @@ static void send_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
      * removes it soon.
      */
     cmd->term_ms = s->written == WRITE_POSSIBLE ? 0 : reservation_ms(q, a);
-    /* A foreign renewal outlives its grant, which leaves only a higher fence. A resignation adds just 1. */
+    /*
+     * A foreign renewal outlives its grant, which leaves only a higher fence. A resignation usually adds 1.
+     * If the fence has risen further for another reason, the reservation stays until it expires.
+     */
     cmd->max_fence = q->options.has_foreign_agents ? s->reserved_fence + 1 : 0;
     /* A claim that has committed an earlier lease must stay, even if a later SET needs this undo. */
     cmd->n_tried =

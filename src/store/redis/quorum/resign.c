@@ -114,7 +114,7 @@ static bool force_raises_fence(const struct attempt *a, const struct attempt_slo
  */
 static bool is_sealed(const struct attempt *a, const struct attempt_slot *s)
 {
-    bool needs_no_force = s->result == QUORUM_NO && s->seen.token != 0; /* a later lease */
+    bool needs_no_force = a->expected_token == 0 && s->seen.token != 0; /* the resigned lease had no token */
     bool has_effect = (s->cmd.force || needs_no_force) && s->cmd.token >= a->expected_token;
     return is_fenced(a, s) || (force_raises_fence(a, s) && has_effect);
 }

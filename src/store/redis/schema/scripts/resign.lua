@@ -26,7 +26,7 @@ end
 
 -- Raises the fence that the undo of a later claim would restore, so that no late repair can put the resigned lease back.
 local function raise_former_fence()
-  local former = token > 0 and token < e.token and owner == '' and former_fence(e)
+  local former = ARGV[5] == '1' and token > 0 and token < e.token and owner == '' and former_fence(e)
   if former and tonumber(former) <= token then
     call('DEL', e.tenure_key)
     call('SET', e.tenure_key, string.match(e.tenure, '^[^\n]*') .. '\n^' .. text(token + 1), 'PXAT', text(e.expires))

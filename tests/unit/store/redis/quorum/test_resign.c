@@ -74,6 +74,11 @@ static void anothers_tenure_settles_it_if_it_is_later(void **state)
         rig_resign(rig, &a, "a", 900);
         rig_exchange(rig, 0, 0, QUORUM_RESIGN, R(OK, .token = 900));
         rig_exchange(rig, 1, 1, QUORUM_RESIGN, R(NO, .name = STR("d"), .token = token));
+        assert_int_equal(a.done, 0);
+        if (token > 900) { /* the undo of that claim would restore a fence that only `force` raises */
+            assert_true(rig_expect(rig, 1, QUORUM_RESIGN)->force);
+            rig_reply(rig, 1, R(NO, .name = STR("d"), .token = token));
+        }
         assert_int_equal(a.done, token > 900 ? 1 : 0);
         rig_expect_nothing(rig, 1); /* its fence is its leader's */
         rig_free(rig);
