@@ -439,6 +439,24 @@ void s29_holder_fails_during_the_resync(struct stage *stage)
     EXPECT(stage, has_listed && !node_admitted(sim, 0));
 }
 
+/* Every read of node 2 fails for longer than the term. Node 0 has an old grant, or in variant 1 no data. */
+void s29_failed_reads_do_not_hide_an_old_grant(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    int64_t granted_at;
+    (void)replace_leader_unseen(stage, B, &granted_at);
+    stage_restart(stage, 0, stage->variant == 0 ? MEMORY_OLD : MEMORY_EMPTY);
+    for (unsigned node = 0; node <= 2; node += 2) { /* as after failed renewals */
+        struct keys *keys = &sim->nodes[node].memory.keys[0];
+        keys->lease_expires_ms = keys->grant.expires_ms = node_ms(sim, node) + TERM_MS + OLD_MS;
+    }
+    sim->nodes[2].memory.keys[0].fence = HLC_LIMIT; /* makes its replies invalid */
+    stage_run(stage, TERM_MS + GRACE_MS);
+    EXPECT(stage, node_admitted(sim, 0) == (stage->variant == 1));
+    stage_run(stage, OLD_MS);
+    EXPECT(stage, node_admitted(sim, 0));
+}
+
 /* A resignation has reached only node 2, so the lease cannot be verified after node 0 is flushed. */
 void s29_reservation_replaces_a_lost_lease(struct stage *stage)
 {

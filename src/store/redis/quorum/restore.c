@@ -28,6 +28,7 @@ static const char cause_unverified[] =
     "a lease is on too few ready nodes to verify it, and must be renewed or expire";
 const char resync_cause_old_grant[] =
     "a recovering node has a lease that the ready nodes cannot verify, and that must be renewed or expire";
+static const char cause_unreadable[] = "too few ready nodes returned a valid reply for an active lease";
 static const char cause_rejected[] = "the node did not accept an active lease";
 
 /* One restore in progress, with the internal request that drives it. */
@@ -246,15 +247,15 @@ static bool restore_from_memory(struct quorum *q, struct attempt *a, const struc
     return true;
 }
 
-/* Returns true if a recovering node has a grant that no majority of the replies shows. */
-static bool has_minority_grant(const struct quorum *q, const struct attempt *a)
+/* Returns true if a recovering node has a grant that fewer than `n` replies show. */
+static bool has_grant_on_fewer_than(const struct quorum *q, const struct attempt *a, unsigned n)
 {
     bool found = false;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         unsigned holding = 0;
         (void)attempt_count_same_name(q, a, s, &holding);
-        found |= slot_is_current(a, s) && s->was_recovering && s->seen.token != 0 && holding < q->majority;
+        found |= slot_is_current(a, s) && s->was_recovering && s->seen.token != 0 && holding < n;
     }
     return found;
 }
@@ -264,11 +265,13 @@ static const char *decide(struct quorum *q, struct attempt *a)
 {
     struct restore_counts counts = count_replies(q, a, STR(""), 0);
     if (restore_of(a)->is_for_resync && !nodes_cover_every_majority(q)) { /* such a resync never succeeds */
-        return has_minority_grant(q, a) ? resync_cause_old_grant : NULL;
+        return has_grant_on_fewer_than(q, a, q->majority) ? resync_cause_old_grant : NULL;
     }
-    if ((counts.replied < q->n && counts.ready < q->recovery_quorum) ||
-        restore_of(a)->node_generation != q->node_generation) {
-        return resync_cause_failed; /* the replies can miss the active lease, or predate a loss of data */
+    if (restore_of(a)->node_generation != q->node_generation) {
+        return resync_cause_failed; /* the replies can predate a loss of data */
+    }
+    if (counts.replied < q->n && counts.ready < q->recovery_quorum) { /* they can miss the active lease */
+        return has_grant_on_fewer_than(q, a, q->n) ? resync_cause_failed : cause_unreadable;
     }
     bool is_verified = choose_grant(q, a);
     const struct known_lease *known = known_leases_find(q, &a->names);
@@ -298,7 +301,8 @@ static const char *decide(struct quorum *q, struct attempt *a)
 static void update_known_lease(struct quorum *q, const struct attempt *a, uint32_t missing_nodes)
 {
     struct known_lease *known = known_leases_find(q, &a->names);
-    if (known == NULL || restore_of(a)->cause == resync_cause_failed) {
+    if (known == NULL || restore_of(a)->cause == resync_cause_failed ||
+        restore_of(a)->cause == cause_unreadable) {
         return;
     }
     struct restore_counts counts = count_replies(q, a, known->names.candidate, known->claim.token);

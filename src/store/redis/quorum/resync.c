@@ -68,8 +68,8 @@ static void finish(struct quorum *q)
         struct node *node = &q->nodes[i];
         if (node_state(node) == QUORUM_NODE_RECOVERING && node->resync_nonce == node->marker.nonce) {
             node->is_resynced = resync->cause == NULL;
-            bool is_open = node->wait_cause == resync_cause_old_grant && resync->cause == resync_cause_failed;
-            node->wait_cause = is_open ? node->wait_cause : resync->cause;
+            node->wait_cause = resync->cause;
+            node->scan_cause = resync->cause == resync_cause_failed ? node->scan_cause : resync->cause;
         }
     }
 }

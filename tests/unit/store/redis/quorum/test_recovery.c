@@ -326,7 +326,7 @@ static void each_recovery_reads_every_election_of_every_kind_once(void **state)
     rig_free(rig);
 }
 
-static void where_nobody_can_tell_what_runs_the_longest_term_is_waited_for(void **state)
+static void a_node_stays_out_until_a_scan_succeeds(void **state)
 {
     struct memory memory[3];
     struct rig *rig = rig_served(memory);
@@ -334,9 +334,10 @@ static void where_nobody_can_tell_what_runs_the_longest_term_is_waited_for(void 
     memory[2] = (struct memory){0};
     restart(rig, 2, true);
     serve(rig, memory);
-    pass_ms(rig, memory, 10000);
+    pass_ms(rig, memory, 30000); /* three times the longest term */
     assert_int_equal(state_of(rig, 2), QUORUM_NODE_RECOVERING);
-    pass_ms(rig, memory, 600);
+    memory[0].mute = false;
+    pass_ms(rig, memory, 2000);
     assert_int_equal(state_of(rig, 2), QUORUM_NODE_READY);
     rig_free(rig);
 }
@@ -641,7 +642,7 @@ int main(void)
         cmocka_unit_test(the_fault_fresh_when_quorum_forgets_who_remembers),
         cmocka_unit_test(a_node_that_comes_back_empty_gets_the_floor_and_counts_again_in_seconds),
         cmocka_unit_test(each_recovery_reads_every_election_of_every_kind_once),
-        cmocka_unit_test(where_nobody_can_tell_what_runs_the_longest_term_is_waited_for),
+        cmocka_unit_test(a_node_stays_out_until_a_scan_succeeds),
         cmocka_unit_test(a_backup_or_a_first_replica_changes_nothing),
         cmocka_unit_test(the_fault_final_with_floor_does_not_wait),
         cmocka_unit_test(a_node_that_restarts_with_its_data_is_recovering_too),
