@@ -11,8 +11,6 @@
  * If another candidate leads, the campaign loses. If no candidate gets a majority, the campaign undoes its
  * writes and retries after a random delay.
  */
-#include <assert.h>
-
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 

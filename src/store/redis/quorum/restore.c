@@ -351,6 +351,8 @@ static void restore_evaluate(struct quorum *q, struct attempt *a, struct attempt
     }
     if (!a->in_second_step) {
         a->in_second_step = true;
+        /* A slow node would never rejoin if its read and write shared one timeout. */
+        a->deadline = mono_add_ms(q->now.mono, q->options.operation_timeout_ms);
         restore_of(a)->cause = decide(q, a);
     }
     if (attempt_pending(q, a) == 0) {
