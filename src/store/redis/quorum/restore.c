@@ -31,7 +31,6 @@ const char resync_cause_old_grant[] =
 static const char cause_unreadable[] = "too few ready nodes returned a valid reply for an active lease";
 static const char cause_rejected[] = "the node did not accept an active lease";
 
-/* One restore in progress, with the internal request that drives it. */
 struct restore {
     struct election_request request;
     struct quorum *q;

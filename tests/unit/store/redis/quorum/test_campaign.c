@@ -875,6 +875,25 @@ static void a_resignation_by_name_forgets_a_known_lease_that_the_nodes_have_lost
     rig_free(rig);
 }
 
+/* Another campaign has won nodes 1 and 2 with the token that this one also chooses (I8). */
+static void an_equal_token_of_another_campaign_is_not_replaced(void **state)
+{
+    struct rig *rig = rig_new(3);
+    struct ask a = {0};
+    rig_campaign(rig, &a, "a");
+    rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a")));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(UNCOMMITTED, ));
+    const struct quorum_command *claim = rig_expect(rig, 0, QUORUM_CLAIM);
+    uint64_t token = claim->token;
+    struct quorum_owner owner = claim->owner;
+    rig_exchange(rig, 2, 2, QUORUM_RENEW,
+                 R(OK, .token = token, .fence = token, .owner = owner, .replaced = {1, 7}));
+    rig_reply(rig, 0, R(LOW, .fence = token));
+    assert_true(rig_expect(rig, 0, QUORUM_CLAIM)->token > token);
+    rig_expect_nothing(rig, 2);
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -917,6 +936,7 @@ int main(void)
         cmocka_unit_test(who_waits_too_long_is_answered_in_time),
         cmocka_unit_test(nothing_is_elected_when_no_validity_is_left),
         cmocka_unit_test(without_a_majority_the_answer_comes_at_the_deadline),
+        cmocka_unit_test(an_equal_token_of_another_campaign_is_not_replaced),
         cmocka_unit_test(an_amnesiac_answer_puts_the_node_under_suspicion),
         cmocka_unit_test(a_term_longer_than_the_nodes_remember_is_raised_before_it_is_sent),
         cmocka_unit_test(a_token_above_the_ceiling_is_sent_only_when_a_quorum_knows_the_higher_one),
