@@ -50,13 +50,15 @@ static struct kinds_entry *new_kind(struct str name, uint64_t hash, unsigned ind
 unsigned kinds_index(struct kinds *kinds, struct str name)
 {
     uint64_t hash = str_hash(name, 0);
+    /* Read this first, because another thread can add the kind and fill the table after the lookup. */
+    bool is_full = kinds_count(kinds) == METRICS_KINDS_MAX;
     size_t slot;
     struct kinds_entry *kind = find(kinds, name, hash, &slot);
     if (kind != NULL) {
         return kind->index;
     }
     /* Check for a full table before taking the lock, so that a flood of new kinds causes no contention. */
-    if (atomic_load_explicit(&kinds->count, memory_order_relaxed) == METRICS_KINDS_MAX) {
+    if (is_full) {
         return KINDS_OTHER;
     }
     pthread_mutex_lock(&kinds->add_lock);
