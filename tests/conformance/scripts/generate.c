@@ -130,6 +130,7 @@ static void generate_arguments(struct script_test *test, const struct keys *keys
     case QUORUM_RENEW:
         c->owner = chance(test, 20) ? stored.owner : any_owner(test);
         c->exact = chance(test, 40);
+        c->token = chance(test, 60) ? 0 : stored.token + below(test, 2);
         break;
     case QUORUM_REPAIR:
         c->token = stored.token != 0 && chance(test, 50) ? stored.token : new_token(test, keys);

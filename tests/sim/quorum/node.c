@@ -357,7 +357,12 @@ static void run_look(struct call *call)
         }
         r->expires_ms = call->keys->lease_expires_ms;
         r->replaced = call->t->claim.owner;
-        write_lease(call, call->flight->candidate, claim);
+        if (c->token == 0 || c->token == claim.token) {
+            write_lease(call, call->flight->candidate, claim);
+        } else {
+            note_term(call, c->term_ms);
+            write_until(call, call->flight->candidate, claim, r->expires_ms);
+        }
         call->keys->fence_expires_ms = call->keys->lease_expires_ms + FENCE_MS;
         r->token = claim.token;
         r->owner = claim.owner;

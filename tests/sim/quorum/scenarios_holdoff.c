@@ -232,3 +232,23 @@ void s24_unnoticed_holdoff(struct stage *stage)
     EXPECT(stage, stage_stands(stage, L, token) == 1 && stage_state(stage, 1, 0) == QUORUM_NODE_READY);
     EXPECT(stage, !wins(stage, 0, L, LONG_MS));
 }
+
+/* The replica has the leader's previous grant, and each agent crashes before it can undo its renewal. */
+void s24_failed_renewals_keep_no_grant(struct stage *stage)
+{
+    uint64_t previous = stage_crown(stage, 0, L, LONG_MS);
+    replication_sync(stage->sim);
+    (void)stage_resign(stage, 0, L, previous);
+    stage_run(stage, 20);
+    uint64_t token = stage_crown(stage, 0, L, LONG_MS);
+    replication_promote(stage->sim, 0);
+    restart_agents(stage);
+    EXPECT(stage, stage_stands(stage, L, previous) == 1);
+    for (unsigned i = 0; i < 4; i++) {
+        (void)stage_extend(stage, 0, L, LONG_MS, token);
+        stage_run_half(stage);
+        restart_agents(stage);
+        stage_run(stage, LONG_MS / 2);
+    }
+    EXPECT(stage, stage_crown(stage, 1, L, LONG_MS) > token);
+}

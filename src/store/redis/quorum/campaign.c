@@ -459,9 +459,7 @@ static bool may_still_find_leader(const struct quorum *q, const struct attempt *
         const struct attempt_slot *s = &a->slots[i];
         bool has_other_holder = slot_is_current(a, s) && s->result == QUORUM_NAME && !s->has_own_lease;
         unsigned same = has_other_holder ? attempt_count_same_name(q, a, s, &tokens) : 0;
-        if (same > max_count) {
-            max_count = same;
-        }
+        max_count = same > max_count ? same : max_count;
     }
     return n_own == 0 && max_count + attempt_pending(q, a) >= q->majority;
 }

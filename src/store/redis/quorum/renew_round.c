@@ -12,7 +12,9 @@
 void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_RENEW, a->deadline);
-    cmd->token = 0;
+    /* I27: an undo can be lost, so failing renewals could keep an outdated grant until a campaign adopts it */
+    bool needs_token = a->ops == &renew_ops && a->n_tried == 0 && holdoff_covers(q, a->term_ms);
+    cmd->token = needs_token ? a->request->token : 0;
     /*
      * `exact` makes RENEW fail on a recovering node, which may hold a lease that has ended. A campaign must
      * neither adopt nor extend that lease (I4). On a single node, another agent may have restored it during

@@ -1,10 +1,12 @@
 -- Many leases. KEYS: node, then lease, tenure, fence of each. ARGV: marker, then candidate, owner, px of each.
--- An optional last argument has one digit per lease: 1 if the look must fail during recovery.
+-- An optional argument follows, with one digit per lease: 1 if the look must fail during recovery.
+-- One token per lease can follow that. Unless it is 0, a grant with another token keeps its expiry.
 -- The busiest script: what all leases have in common is asked once, and the lease itself, which stays what it is,
 -- gets a new expiry only. Of one that was extended: its token, previous expiry and owner; fence and owner only where
 -- they are not the token's and the asked.
 local node = load_node()
 local exact = node.amnesiac and ARGV[#KEYS + 1]
+local has_tokens = ARGV[#KEYS + 2]
 local now = now_ms()
 local values = call('MGET', unpack(KEYS, 2))
 local changed = {}
@@ -45,6 +47,10 @@ local function look(at, known)
     owner = held_by
   end
   local ends, fence_ends = ends_of(ARGV[at + 2], expires, KEYS[at])
+  local required = has_tokens and tonumber(ARGV[#KEYS + 2 + #answers]) or 0
+  if required ~= 0 and required ~= token then
+    ends, fence_ends = text(expires), text(expires + WEEK)
+  end
   call('PEXPIREAT', KEYS[at], ends)
   call('SET', KEYS[at + 1], digits .. ' ' .. owner .. ' ' .. candidate, 'PXAT', ends)
   call('PEXPIREAT', KEYS[at + 2], fence_ends)
