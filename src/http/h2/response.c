@@ -32,6 +32,9 @@ static void out_grow(struct h2_stream *stream, size_t need)
     while (cap < need) {
         cap *= 2;
     }
+    if (stream->finishing) {
+        cap = need; /* No more output follows. */
+    }
     assert(cap <= UINT32_MAX);
     bool first = !stream->out_arena_used && cap <= OUT_BYTES_ARENA && stream->memory != NULL;
     stream->out_arena_used = true;
