@@ -509,6 +509,25 @@ def test_an_undo_spares_a_lease_without_a_token_if_the_fence_has_risen(node, max
     assert node.lease() == lease
 
 
+@pytest.mark.parametrize("first_repair", [10, 20, 30])
+def test_repairs_do_not_expose_a_foreign_renewal_to_a_late_rollback(node, first_repair):
+    assert node.repair("A", 100, owner(10), px=60000) == ["ok"]
+    previous_expiry = node.look("A", owner(20), px=70000)[-1]
+    node.call("PEXPIRE", "p/e", 600000)
+    for clock in (first_repair, 20):
+        assert node.repair("A", 100, owner(clock), force=1) == ["ok"]
+    node.restore_expiry("A", 100, owner(20), previous_expiry)
+    assert node.call("PTTL", "p/e") > 70000
+
+
+@pytest.mark.parametrize("token, is_extended", [(0, True), (99, False), (100, True), (101, False)])
+def test_a_renewal_that_requires_a_token_extends_no_other_grant(node, token, is_extended):
+    node.lead(token=100, px=60000)
+    assert node.script("look", node.KEYS, MARKER, "A", owner(20), 600000, "0", token)[0][0] == "100"
+    assert (node.call("PTTL", "p/e") > 60000) == is_extended
+    assert node.look("A", owner(21))[:2] == ["ok", "100"]
+
+
 def test_an_undo_never_touches_anothers_lease(node):
     node.lead("B", by=owner(1))
     assert node.undo("A", (100, owner(1))) == ["ok"]

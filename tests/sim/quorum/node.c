@@ -305,7 +305,10 @@ static struct quorum_owner commit_owner(const struct call *call)
 {
     const struct keys *keys = call->keys;
     bool is_separated = call->t == NULL && keys->grant.exists && keys->grant.name == keys->lease;
-    return (struct quorum_owner){call->c->owner.clock, is_separated ? UINT64_MAX : call->c->owner.agent};
+    struct quorum_owner owner = call->c->owner;
+    uint64_t held_by = keys->grant.claim.owner.clock;
+    return is_separated ? (struct quorum_owner){held_by > owner.clock ? held_by : owner.clock, UINT64_MAX}
+                        : owner;
 }
 
 static void run_claim(struct call *call)
@@ -359,11 +362,11 @@ static void run_look(struct call *call)
         r->replaced = call->t->claim.owner;
         if (c->token == 0 || c->token == claim.token) {
             write_lease(call, call->flight->candidate, claim);
+            call->keys->fence_expires_ms = call->keys->lease_expires_ms + FENCE_MS;
         } else {
             note_term(call, c->term_ms);
             write_until(call, call->flight->candidate, claim, r->expires_ms);
         }
-        call->keys->fence_expires_ms = call->keys->lease_expires_ms + FENCE_MS;
         r->token = claim.token;
         r->owner = claim.owner;
     }

@@ -63,10 +63,14 @@ local function load(node, at, values, first)
 end
 
 -- Returns the owner under which to commit the stored lease. If a foreign renewal has separated that lease from its grant, the
--- result matches no operation, so that no undo or release can take the renewal back.
+-- result matches no operation, so that no undo or release can take the renewal back. It also exceeds the grant's owner, which
+-- a later repair could otherwise write again.
 local function commit_owner(e, owner)
-  local is_separated = not e.token and e.lease and e.tenure and parse(e.tenure, e.lease)
-  return is_separated and string.sub(owner, 1, 17) .. string.rep('f', 16) or owner
+  if e.token or not e.lease or not e.tenure then
+    return owner
+  end
+  local _, _, held_by = parse(e.tenure, e.lease)
+  return held_by and string.sub(held_by > owner and held_by or owner, 1, 17) .. string.rep('f', 16) or owner
 end
 
 -- Lease and tenure, with one expiry, in milliseconds since 1970, which is returned. What is left of this name's own lease

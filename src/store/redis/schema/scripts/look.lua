@@ -48,12 +48,14 @@ local function look(at, known)
   end
   local ends, fence_ends = ends_of(ARGV[at + 2], expires, KEYS[at])
   local required = has_tokens and tonumber(ARGV[#KEYS + 2 + #answers]) or 0
-  if required ~= 0 and required ~= token then
-    ends, fence_ends = text(expires), text(expires + WEEK)
+  local grant = digits .. ' ' .. owner .. ' ' .. candidate
+  if required == 0 or required == token then
+    call('PEXPIREAT', KEYS[at], ends)
+    call('SET', KEYS[at + 1], grant, 'PXAT', ends)
+    call('PEXPIREAT', KEYS[at + 2], fence_ends)
+  else
+    call('SET', KEYS[at + 1], grant, 'XX', 'KEEPTTL')
   end
-  call('PEXPIREAT', KEYS[at], ends)
-  call('SET', KEYS[at + 1], digits .. ' ' .. owner .. ' ' .. candidate, 'PXAT', ends)
-  call('PEXPIREAT', KEYS[at + 2], fence_ends)
   if fence ~= token or owner == held_by then
     return {token, expires, held_by, fence, owner}
   end
