@@ -58,7 +58,7 @@ static void *add_kinds(void *arg)
     return NULL;
 }
 
-static void threads_agree_on_every_index(void **state)
+static void fill_concurrently(void)
 {
     static struct adder adders[4];
     struct kinds kinds;
@@ -78,6 +78,14 @@ static void threads_agree_on_every_index(void **state)
         }
     }
     kinds_fini(&kinds);
+}
+
+/* A lookup rarely overlaps the insertion that fills the table, so one round is not enough. */
+static void threads_agree_on_every_index(void **state)
+{
+    for (int round = 0; round < 500; round++) {
+        fill_concurrently();
+    }
 }
 
 int main(void)
