@@ -509,15 +509,24 @@ def test_an_undo_spares_a_lease_without_a_token_if_the_fence_has_risen(node, max
     assert node.lease() == lease
 
 
+@pytest.mark.parametrize("force", [0, 1])
 @pytest.mark.parametrize("first_repair", [10, 20, 30])
-def test_repairs_do_not_expose_a_foreign_renewal_to_a_late_rollback(node, first_repair):
+def test_repairs_do_not_expose_a_foreign_renewal_to_a_late_rollback(node, first_repair, force):
     assert node.repair("A", 100, owner(10), px=60000) == ["ok"]
     previous_expiry = node.look("A", owner(20), px=70000)[-1]
     node.call("PEXPIRE", "p/e", 600000)
     for clock in (first_repair, 20):
-        assert node.repair("A", 100, owner(clock), force=1) == ["ok"]
+        assert node.repair("A", 100, owner(clock), force=force) == ["ok"]
     node.restore_expiry("A", 100, owner(20), previous_expiry)
     assert node.call("PTTL", "p/e") > 70000
+
+
+def test_a_leader_can_release_a_separated_lease_after_its_refill(node):
+    assert node.repair("A", 100, owner(10), px=60000) == ["ok"]
+    node.call("PEXPIRE", "p/e", 70000)
+    assert node.repair("A", 100, owner(20)) == ["ok"]
+    node.resign("A", 100, owner(20))
+    assert node.lease() is None
 
 
 @pytest.mark.parametrize("token, is_extended", [(0, True), (99, False), (100, True), (101, False)])

@@ -160,6 +160,18 @@ def test_a_node_waits_for_an_unverified_lease_and_the_log_gives_the_reason(nodes
     assert nodes[0].call("GET", GRANT).startswith(token)
 
 
+def test_a_node_waits_for_an_unreadable_lease_and_the_log_gives_the_reason(nodes, start_agent, clock):
+    agent = start_agent("first", nodes)
+    token = elect(agent, "alice", stored_on=nodes)
+    nodes[1].call("ACL", "SETUSER", "default", "resetkeys", "~ela/info/*")
+    nodes[0].call("FLUSHALL")
+    clock.wait_for(lambda: says(agent, "cannot rejoin yet: too few ready nodes returned a valid reply"), "the reason")
+    assert not is_in_quorum(agent, nodes[0])
+    nodes[1].call("ACL", "SETUSER", "default", "allkeys")
+    wait_until_up(clock, agent, nodes)
+    assert nodes[0].call("GET", GRANT).startswith(token)
+
+
 def test_an_agent_takes_over_a_recovery_and_the_log_explains_the_wait(nodes, start_agent, clock):
     first = start_agent("first", nodes)
     token = elect(first, "alice", stored_on=nodes)

@@ -306,9 +306,13 @@ static struct quorum_owner commit_owner(const struct call *call)
     const struct keys *keys = call->keys;
     bool is_separated = call->t == NULL && keys->grant.exists && keys->grant.name == keys->lease;
     struct quorum_owner owner = call->c->owner;
-    uint64_t held_by = keys->grant.claim.owner.clock;
-    return is_separated ? (struct quorum_owner){held_by > owner.clock ? held_by : owner.clock, UINT64_MAX}
-                        : owner;
+    struct quorum_owner held_by = keys->grant.claim.owner;
+    bool is_newer = quorum_owner_cmp(owner, held_by) > 0;
+    bool is_refill = call->c->verb == QUORUM_REPAIR && !call->c->force;
+    if (!is_separated || (is_refill && is_newer)) {
+        return owner;
+    }
+    return (struct quorum_owner){is_newer ? owner.clock : held_by.clock, UINT64_MAX};
 }
 
 static void run_claim(struct call *call)
@@ -394,7 +398,7 @@ static void run_repair(struct call *call)
     } else if (call->amnesiac && !very_nonce) {
         call->r->result = QUORUM_RECOVERING;
     } else {
-        struct quorum_claim claim = {c->token, c->force ? commit_owner(call) : c->owner};
+        struct quorum_claim claim = {c->token, commit_owner(call)};
         if (same && quorum_owner_cmp(call->t->claim.owner, c->owner) > 0) {
             claim.owner = call->t->claim.owner;
         }

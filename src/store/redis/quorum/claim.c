@@ -21,7 +21,8 @@ static bool may_accept_token(const struct attempt_slot *s, uint64_t token)
 bool claim_must_wait(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
     uint64_t token = s->expect.token;
-    bool is_own = attempt_tried(a, token) && s->renewed_grant.token != token; /* two can choose one token */
+    /* Two campaigns can choose the same token. */
+    bool is_own = attempt_tried(a, token) && s->renewed_grant.token != token;
     if (token <= a->resigned_token || is_own || q->faults.claim_all_at_once) {
         return false;
     }

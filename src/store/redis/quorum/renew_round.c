@@ -13,8 +13,7 @@ void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *
 {
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_RENEW, a->deadline);
     /* I27: an undo can be lost, so failing renewals could keep an outdated grant until a campaign adopts it */
-    bool needs_token = a->ops == &renew_ops && a->n_tried == 0 && holdoff_covers(q, a->term_ms);
-    cmd->token = needs_token ? a->request->token : 0;
+    cmd->token = q->n == 1 && a->ops == &renew_ops && a->n_tried == 0 ? a->request->token : 0;
     /*
      * `exact` makes RENEW fail on a recovering node, which may hold a lease that has ended. A campaign must
      * neither adopt nor extend that lease (I4). On a single node, another agent may have restored it during

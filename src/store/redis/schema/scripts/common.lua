@@ -64,13 +64,16 @@ end
 
 -- Returns the owner under which to commit the stored lease. If a foreign renewal has separated that lease from its grant, the
 -- result matches no operation, so that no undo or release can take the renewal back. It also exceeds the grant's owner, which
--- a later repair could otherwise write again.
-local function commit_owner(e, owner)
+-- a later repair could otherwise write again. A refill keeps a newer owner, because its leader may release the lease by that owner.
+local function commit_owner(e, owner, is_refill)
   if e.token or not e.lease or not e.tenure then
     return owner
   end
   local _, _, held_by = parse(e.tenure, e.lease)
-  return held_by and string.sub(held_by > owner and held_by or owner, 1, 17) .. string.rep('f', 16) or owner
+  if not held_by or is_refill and owner > held_by then
+    return owner
+  end
+  return string.sub(held_by > owner and held_by or owner, 1, 17) .. string.rep('f', 16)
 end
 
 -- Lease and tenure, with one expiry, in milliseconds since 1970, which is returned. What is left of this name's own lease

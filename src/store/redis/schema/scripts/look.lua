@@ -2,7 +2,7 @@
 -- An optional argument follows, with one digit per lease: 1 if the look must fail during recovery.
 -- One token per lease can follow that. Unless it is 0, a grant with another token keeps its expiry.
 -- The busiest script: what all leases have in common is asked once, and the lease itself, which stays what it is,
--- gets a new expiry only. Of one that was extended: its token, previous expiry and owner; fence and owner only where
+-- gets a new expiry only. Of a committed lease: its token, previous expiry and owner; fence and owner only where
 -- they are not the token's and the asked.
 local node = load_node()
 local exact = node.amnesiac and ARGV[#KEYS + 1]

@@ -20,5 +20,5 @@ if same and e.owner > owner then -- "clock.agent", both padded to one length
   owner = e.owner
 end
 record_term(node, ARGV[7])
-raise_fence(e, token, write(e, candidate, ARGV[3], force and commit_owner(e, owner) or owner, ends))
+raise_fence(e, token, write(e, candidate, ARGV[3], commit_owner(e, owner, not force), ends))
 return {'ok'}

@@ -258,6 +258,28 @@ static void a_recovering_node_counts_unless_another_node_shows_a_later_token(voi
     }
 }
 
+static void a_renewal_requires_its_token_on_a_single_node(void **state)
+{
+    const struct {
+        unsigned nodes;
+        uint64_t client_token, required;
+    } cases[] = {
+        {1, 900, 900},
+        {1, 0, 0},
+        {3, 900, 0},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct rig *rig = rig_new(cases[i].nodes);
+        struct ask a = {0};
+        rig_extend(rig, &a, "a", cases[i].client_token);
+        assert_int_equal(rig_expect(rig, 0, QUORUM_RENEW)->token, cases[i].required);
+        rig_exchange(rig, 0, cases[i].nodes - 1, QUORUM_RENEW, R(OK, .token = 900, .owner = looked(rig, 0)));
+        assert_int_equal(a.done, 1);
+        assert_int_equal(a.request.err, EA_OK);
+        rig_free(rig);
+    }
+}
+
 static void a_recovering_node_is_repaired_under_the_marker_that_was_seen(void **state)
 {
     struct rig *rig = rig_doubtful();
@@ -703,6 +725,7 @@ int main(void)
         cmocka_unit_test(what_this_agent_saw_a_quorum_hold_is_refilled_without_a_named_token),
         cmocka_unit_test(a_recovering_node_without_the_lease_is_no_evidence),
         cmocka_unit_test(a_recovering_node_counts_unless_another_node_shows_a_later_token),
+        cmocka_unit_test(a_renewal_requires_its_token_on_a_single_node),
         cmocka_unit_test(a_recovering_node_is_repaired_under_the_marker_that_was_seen),
         cmocka_unit_test(anothers_committed_name_on_a_quorum_is_already_exists),
         cmocka_unit_test(a_former_leaders_name_takes_nothing_from_a_later_one),
