@@ -521,6 +521,16 @@ def test_repairs_do_not_expose_a_foreign_renewal_to_a_late_rollback(node, first_
     assert node.call("PTTL", "p/e") > 70000
 
 
+@pytest.mark.parametrize("command, clock, lease", [("look", 10, None), ("look", 20, None), ("look", 30, "A"), ("repair", 10, "A"), ("repair", 20, "A")])
+def test_an_undo_removes_a_claim_unless_it_was_repaired_or_taken_over(node, command, clock, lease):
+    node.call("SET", "p/e", "A", "PX", 60000)
+    assert node.claim("A", 100, owner(20)) == ["ok"]
+    reply = node.look("A", owner(clock)) if command == "look" else node.repair("A", 100, owner(clock), force=1)
+    assert reply[0] == "ok"
+    node.undo("A", (100, owner(20)), (100, owner(30)))
+    assert node.lease() == lease
+
+
 def test_a_leader_can_release_a_separated_lease_after_its_refill(node):
     assert node.repair("A", 100, owner(10), px=60000) == ["ok"]
     node.call("PEXPIRE", "p/e", 70000)
@@ -1041,10 +1051,13 @@ def test_a_claim_of_one_version_is_replaced_repaired_and_undone_by_the_other(pai
     writer.lead(token=100, by=owner(1))
     assert reader.claim("A", 110, owner(2), (100, owner(1))) == ["ok"]
     assert writer.repair("A", 120, owner(3), force=1) == ["ok"]
-    assert reader.undo("A", (120, owner(3))) == ["ok"]
+    reader.marker(RECOVERING)  # only a recovery removes another agent's grant
+    assert reader.undo("A", (120, owner(3)), nonce=77) == ["ok"]
+    reader.marker(MARKER)
     assert reader.lease() is None
     writer.lead(token=130, by=owner(4))
-    assert reader.undo("A", (130, owner(4))) == ["ok"]
+    reader.marker(RECOVERING)
+    assert reader.undo("A", (130, owner(4)), nonce=77) == ["ok"]
     assert reader.lease() is None
 
 

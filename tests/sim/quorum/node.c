@@ -364,12 +364,17 @@ static void run_look(struct call *call)
         }
         r->expires_ms = call->keys->lease_expires_ms;
         r->replaced = call->t->claim.owner;
+        struct tenure_key before = *call->t;
         if (c->token == 0 || c->token == claim.token) {
             write_lease(call, call->flight->candidate, claim);
             call->keys->fence_expires_ms = call->keys->lease_expires_ms + FENCE_MS;
         } else {
             note_term(call, c->term_ms);
             write_until(call, call->flight->candidate, claim, r->expires_ms);
+        }
+        if (before.claimed && quorum_owner_equal(claim.owner, before.claim.owner)) {
+            call->keys->grant.claimed = true;
+            call->keys->grant.old_fence = call->keys->fence;
         }
         r->token = claim.token;
         r->owner = claim.owner;
@@ -417,7 +422,9 @@ static void run_undo(struct call *call)
     bool was_granted = c->max_fence != 0 && call->keys->fence > c->max_fence;
     bool ours = (!named && brief && !was_granted) || call->sim->mutation == MUTATION_UNDO_BY_NAME;
     bool committed = call->t != NULL || (named && call->sim->mutation == MUTATION_UNDO_AFTER_FOREIGN);
-    for (unsigned i = 0; i < c->n_tried && committed && !ours; i++) {
+    bool is_removable =
+        committed && (c->nonce != 0 || tenure->claimed || call->sim->mutation == MUTATION_UNDO_REMOVES_COPY);
+    for (unsigned i = 0; i < c->n_tried && is_removable && !ours; i++) {
         ours = tenure->claim.token == c->tried[i].token &&
                quorum_owner_equal(tenure->claim.owner, c->tried[i].owner);
     }

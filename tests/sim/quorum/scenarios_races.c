@@ -33,6 +33,7 @@ void s30_adopted_claim_is_not_released(struct stage *stage)
 void s30_same_token_is_not_undone(struct stage *stage)
 {
     struct qsim *sim = stage->sim;
+    uint64_t undos = sim->counters->undos;
     (void)stage_campaign(stage, 0, A, LONG_MS, 0);
     stage_run_half(stage);
     stage_run(stage, 1);
@@ -53,7 +54,36 @@ void s30_same_token_is_not_undone(struct stage *stage)
         network_cut(sim, 0, 0, 0);
     }
     stage_run(stage, TIMEOUT_MS + SHORT_MS);
-    EXPECT(stage, token != 0 && stage_stands(stage, A, token) == 3);
+    EXPECT(stage, token != 0 && stage_stands(stage, A, token) == 3 && sim->counters->undos == undos);
+}
+
+/*
+ * Another campaign of A wins on nodes 1 and 2 with the token that this one has claimed on node 0. Node 2 then
+ * restarts and receives a copy with this campaign's owner, before the undos arrive (I10).
+ */
+void s30_copy_of_the_same_token_is_not_undone(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    (void)stage_campaign(stage, 0, A, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_run(stage, 1);
+    uint64_t token = sim->agents[0].conns[0]->out->copy.token;
+    for (unsigned node = 1; node < sim->n_nodes; node++) {
+        struct keys *keys = &sim->nodes[node].memory.keys[0];
+        keys->lease_expires_ms += LONG_MS - TIMEOUT_MS;
+        keys->fence = token;
+        keys->grant = (struct tenure_key){
+            .exists = true, .name = A, .claim = {token, {1, 1}}, .expires_ms = keys->lease_expires_ms};
+    }
+    stage_hold_answers(stage, 0);
+    stage_run(stage, 10);
+    agent_pause(sim, 0, (TIMEOUT_MS + 2 * (int64_t)SHORT_MS) * US_PER_MS);
+    stage_restart(stage, 2, MEMORY_EMPTY);
+    stage_run(stage, TIMEOUT_MS + 2 * (int64_t)SHORT_MS - 100);
+    EXPECT(stage, stage_stands(stage, A, token) == 3);
+    stage_release(stage, 0);
+    stage_run(stage, SHORT_MS);
+    EXPECT(stage, stage_lease_on(stage, 0) == NOBODY && stage_stands(stage, A, token) == 2);
 }
 
 /* Elects L through agent 0. Node 2 has the reservation, and its claim is held back. */

@@ -88,7 +88,7 @@ local function write(e, name, token, owner, at, replaced)
   return at
 end
 
--- Of a tenure that was claimed and not written since: what the fence was before.
+-- Returns the fence that an undo restores, or nil if the grant is not a claim that its campaign can undo.
 local function former_fence(e)
   return string.match(e.tenure, '^[^\n]*\n%^(%d+)$')
 end

@@ -30,7 +30,7 @@ local function look(at, known)
     return 'amnesiac'
   end
   local candidate, owner = ARGV[at], ARGV[at + 1]
-  local fence, lease, expires, token, digits, held_by, _, fence_alone = facts(node, at, known, at - 1)
+  local fence, lease, expires, token, digits, held_by, tenure, fence_alone = facts(node, at, known, at - 1)
   if not token and is_amnesiac(node) then -- a reservation may have taken the place of a lost lease
     return {'amnesiac', fence_alone}
   end
@@ -49,6 +49,9 @@ local function look(at, known)
   local ends, fence_ends = ends_of(ARGV[at + 2], expires, KEYS[at])
   local required = has_tokens and tonumber(ARGV[#KEYS + 2 + #answers]) or 0
   local grant = digits .. ' ' .. owner .. ' ' .. candidate
+  if owner == held_by and former_fence({tenure = tenure}) then
+    grant = grant .. '\n^' .. text(fence_alone) -- the claim can still be undone, but its fence stays
+  end
   if required == 0 or required == token then
     call('PEXPIREAT', KEYS[at], ends)
     call('SET', KEYS[at + 1], grant, 'PXAT', ends)
