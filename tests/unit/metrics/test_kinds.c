@@ -43,49 +43,50 @@ static void kinds_beyond_the_bound_are_other(void **state)
     kinds_fini(&kinds);
 }
 
-struct adder {
-    pthread_t thread;
-    struct kinds *kinds;
-    unsigned index[2 * METRICS_KINDS_MAX];
+#define THREADS 4
+#define ROUNDS  1000 /* A lookup rarely overlaps the insertion that fills the table. */
+
+struct race {
+    pthread_barrier_t barrier;
+    struct kinds kinds;
+    _Atomic(unsigned) wrong;
 };
 
+/* All threads add the same kinds in the same order, which determines their indexes. */
 static void *add_kinds(void *arg)
 {
-    struct adder *adder = arg;
-    for (unsigned i = 0; i < 2 * METRICS_KINDS_MAX; i++) {
-        adder->index[i] = index_of(adder->kinds, i);
+    struct race *race = arg;
+    for (int round = 0; round < ROUNDS; round++) {
+        for (unsigned i = 0; i <= METRICS_KINDS_MAX; i++) {
+            unsigned expected = i < METRICS_KINDS_MAX ? i : KINDS_OTHER;
+            if (kinds_index(&race->kinds, str_from((const char *)&i, sizeof i)) != expected) {
+                race->wrong++;
+            }
+        }
+        if (pthread_barrier_wait(&race->barrier) != 0) { /* true in one thread */
+            kinds_fini(&race->kinds);
+            kinds_init(&race->kinds);
+        }
+        pthread_barrier_wait(&race->barrier);
     }
     return NULL;
 }
 
-static void fill_concurrently(void)
-{
-    static struct adder adders[4];
-    struct kinds kinds;
-    kinds_init(&kinds);
-    for (int t = 0; t < 4; t++) {
-        adders[t].kinds = &kinds;
-        assert_int_equal(pthread_create(&adders[t].thread, NULL, add_kinds, &adders[t]), 0);
-    }
-    for (int t = 0; t < 4; t++) {
-        pthread_join(adders[t].thread, NULL);
-    }
-    /* A kind that one thread saw refused was refused for all from then on, so all agree. */
-    assert_int_equal(kinds_count(&kinds), METRICS_KINDS_MAX);
-    for (unsigned i = 0; i < 2 * METRICS_KINDS_MAX; i++) {
-        for (int t = 0; t < 4; t++) {
-            assert_int_equal(adders[t].index[i], index_of(&kinds, i));
-        }
-    }
-    kinds_fini(&kinds);
-}
-
-/* A lookup rarely overlaps the insertion that fills the table, so one round is not enough. */
 static void threads_agree_on_every_index(void **state)
 {
-    for (int round = 0; round < 500; round++) {
-        fill_concurrently();
+    static struct race race;
+    pthread_t threads[THREADS];
+    kinds_init(&race.kinds);
+    assert_int_equal(pthread_barrier_init(&race.barrier, NULL, THREADS), 0);
+    for (int t = 0; t < THREADS; t++) {
+        assert_int_equal(pthread_create(&threads[t], NULL, add_kinds, &race), 0);
     }
+    for (int t = 0; t < THREADS; t++) {
+        pthread_join(threads[t], NULL);
+    }
+    assert_int_equal(race.wrong, 0);
+    pthread_barrier_destroy(&race.barrier);
+    kinds_fini(&race.kinds);
 }
 
 int main(void)
