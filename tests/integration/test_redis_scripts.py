@@ -524,10 +524,19 @@ def test_repairs_do_not_expose_a_foreign_renewal_to_a_late_rollback(node, first_
 @pytest.mark.parametrize("command, clock, lease", [("look", 10, None), ("look", 20, None), ("look", 30, "A"), ("repair", 10, "A"), ("repair", 20, "A")])
 def test_an_undo_removes_a_claim_unless_it_was_repaired_or_taken_over(node, command, clock, lease):
     node.call("SET", "p/e", "A", "PX", 60000)
-    assert node.claim("A", 100, owner(20)) == ["ok"]
+    assert node.claim("A", 100, owner(20), px=60000) == ["ok"]
     reply = node.look("A", owner(clock)) if command == "look" else node.repair("A", 100, owner(clock), force=1)
     assert reply[0] == "ok"
     node.undo("A", (100, owner(20)), (100, owner(30)))
+    assert node.lease() == lease
+
+
+@pytest.mark.parametrize("command, clock, lease", [("look", 10, None), ("look", 30, "A"), ("repair", 10, "A"), ("repair", 20, "A")])
+def test_a_rollback_removes_a_handover_unless_it_was_repaired_or_taken_over(node, command, clock, lease):
+    assert node.handover("A", 100, owner(20), px=60000)[0] == "ok"
+    reply = node.look("A", owner(clock)) if command == "look" else node.repair("A", 100, owner(clock), force=1)
+    assert reply[0] == "ok"
+    node.restore("A", 100, owner(20))
     assert node.lease() == lease
 
 

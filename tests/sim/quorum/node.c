@@ -372,9 +372,11 @@ static void run_look(struct call *call)
             note_term(call, c->term_ms);
             write_until(call, call->flight->candidate, claim, r->expires_ms);
         }
-        if (before.claimed && quorum_owner_equal(claim.owner, before.claim.owner)) {
-            call->keys->grant.claimed = true;
+        if (quorum_owner_equal(claim.owner, before.claim.owner)) {
+            call->keys->grant.claimed = before.claimed;
             call->keys->grant.old_fence = call->keys->fence;
+            call->keys->grant.n_replaced = before.n_replaced > 0 ? 1 : 0;
+            call->keys->grant.replaced[0].name = NOBODY;
         }
         r->token = claim.token;
         r->owner = claim.owner;
@@ -550,7 +552,7 @@ static bool is_that(const struct call *call)
 
 static void run_restore(struct call *call)
 {
-    if (!is_that(call)) {
+    if (!is_that(call) || (!call->t->claimed && call->t->n_replaced == 0)) {
         return;
     }
     struct tenure_key t = *call->t;

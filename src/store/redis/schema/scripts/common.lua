@@ -63,8 +63,8 @@ local function load(node, at, values, first)
 end
 
 -- Returns the owner under which to commit the stored lease. If a foreign renewal has separated that lease from its grant, the
--- result matches no operation, so that no undo or release can take the renewal back. It also exceeds the grant's owner, which
--- a later repair could otherwise write again. A refill keeps a newer owner, because its leader may release the lease by that owner.
+-- result exceeds the grant's owner, so that no earlier operation can take the renewal back. It matches no operation at all,
+-- except that a refill keeps a newer owner, by which its leader may release the lease.
 local function commit_owner(e, owner, is_refill)
   if e.token or not e.lease or not e.tenure then
     return owner

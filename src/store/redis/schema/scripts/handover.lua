@@ -20,7 +20,7 @@ if e.lease then
   local old = e.token and e.tenure or ''
   -- A chain of handovers without an extension in between must not grow without end.
   if #old > 2048 then
-    old = string.match(old, '^[^\n]*')
+    old = string.match(old, '^[^\n]*') .. '\n-'
   end
   replaced = '\n' .. text(e.expires) .. ' ' .. #e.lease .. '\n' .. e.lease .. old
 end

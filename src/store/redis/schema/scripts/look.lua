@@ -2,8 +2,8 @@
 -- An optional argument follows, with one digit per lease: 1 if the look must fail during recovery.
 -- One token per lease can follow that. Unless it is 0, a grant with another token keeps its expiry.
 -- The busiest script: what all leases have in common is asked once, and the lease itself, which stays what it is,
--- gets a new expiry only. Of a committed lease: its token, previous expiry and owner; fence and owner only where
--- they are not the token's and the asked.
+-- gets a new expiry only. For a committed lease, it returns the token, previous expiry and previous owner. It adds the
+-- fence and the current owner if the fence differs from the token or the owner has not changed.
 local node = load_node()
 local exact = node.amnesiac and ARGV[#KEYS + 1]
 local has_tokens = ARGV[#KEYS + 2]
@@ -49,8 +49,9 @@ local function look(at, known)
   local ends, fence_ends = ends_of(ARGV[at + 2], expires, KEYS[at])
   local required = has_tokens and tonumber(ARGV[#KEYS + 2 + #answers]) or 0
   local grant = digits .. ' ' .. owner .. ' ' .. candidate
-  if owner == held_by and former_fence({tenure = tenure}) then
-    grant = grant .. '\n^' .. text(fence_alone) -- the claim can still be undone, but its fence stays
+  if owner == held_by and string.find(tenure, '\n') then
+    -- A rollback can still remove this claim or handover, but restores neither the fence nor a saved lease.
+    grant = grant .. (former_fence({tenure = tenure}) and '\n^' .. text(fence_alone) or '\n-')
   end
   if required == 0 or required == token then
     call('PEXPIREAT', KEYS[at], ends)
