@@ -11,7 +11,7 @@ import urllib.request
 
 import pytest
 
-from harness.agent import BUILD, SLOW, free_port, wait_for
+from harness.agent import BUILD, SLOW, VARIANT, free_port, wait_for
 from harness.program import exits
 
 PROGRAM = str(BUILD / "election-agent")
@@ -294,7 +294,6 @@ def test_one_port_for_both(agents):
 
 
 def test_memory_of_its_own_at_rest_is_small(agents):
-    from harness.agent import VARIANT
     agent = agents(EMBEDDED_PATH=":memory:").start()
     if VARIANT == "release":
         assert agent.memory() < 4 * 1024 * 1024
@@ -324,6 +323,7 @@ def test_a_second_signal_interrupts_the_drain(agents):
     assert "exiting without draining connections" in agent.output
 
 
+@pytest.mark.skipif(VARIANT == "tsan", reason="ThreadSanitizer can lose a signal during startup; runs in the release build")
 def test_an_agent_that_is_only_starting_ends_as_cleanly(agents):
     for _ in range(10):
         agent = agents(THREADS=2)
