@@ -9,7 +9,7 @@ import time
 import pytest
 
 from harness import certificates
-from harness.program import SEED, SLOW, wait_for
+from harness.program import SEED, SLOW, Program, wait_for
 from harness.run import ABORTED, ELECTCTL, children, environment, is_alive, keeper_of, run_once, stat_of
 from harness.run_fixtures import both_ways, job, shell, store  # noqa: F401
 from test_redis_tls import TlsServer
@@ -139,6 +139,25 @@ def test_the_command_ends_with_the_keeper_of_the_leadership(start):
     os.kill(run.keeper, signal.SIGKILL)
     assert run.ended() == 70
     assert "supervisor killed" in run.output and not any(map(is_alive, group))
+
+
+@pytest.mark.parametrize("failure", ["supervisor", pytest.param("store", marks=pytest.mark.repetition)])
+def test_only_the_processes_of_the_command_are_signaled(redis, request, failure):
+    """Children survive exec, so electctl is also the parent of an entry script's background processes."""
+    entry = 'sleep 100 >&- 2>&- & echo $!; setsid sleep 100 >&- 2>&- & echo $!; exec "$@"'
+    command = "trap '' TERM; setsid sleep 100 & echo $!; wait"
+    run = Program().run("setsid", "sh", "-c", entry, "-", ELECTCTL, "run", "--term=3s", "job", "sh", "-c", command, env=environment(redis))
+    request.addfinalizer(run.kill)
+    *neighbors, child = run.wait_for(lambda: len(pids := [int(line) for line in run.log if line.isdigit()]) == 3 and pids, "the command")
+    if failure == "store":
+        redis.pause()
+    else:
+        os.kill(keeper_of(run.pid), signal.SIGKILL)
+    run.ended()
+    survivors = list(filter(is_alive, [*neighbors, child]))
+    for pid in survivors:
+        os.kill(pid, signal.SIGKILL)
+    assert survivors == neighbors
 
 
 def test_the_command_ends_when_both_of_its_guards_are_killed(start):

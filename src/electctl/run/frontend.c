@@ -23,7 +23,8 @@
 struct frontend {
     struct run_state *run;
     pid_t supervisor; /* 0 after the supervisor has exited */
-    int code;         /* exit status, valid after the supervisor has exited */
+    struct process_start supervisor_start;
+    int code; /* exit status, valid after the supervisor has exited */
     int socket_fd;
     int signal_fd;
     bool has_notified_ready; /* READY=1 has been sent to systemd */
@@ -224,16 +225,17 @@ static void on_message(struct frontend *f, const struct run_message *message)
 
 /* --- enforcing the deadline if the supervisor fails --- */
 
+/* The command's processes are below the supervisor. If that dies, this process adopts them. */
 static unsigned signal_command(const struct frontend *f, int signal)
 {
-    struct process_tree tree = {.group = atomic_load(&f->run->shared->group),
-                                .excluded = {f->supervisor, f->run->cleanup_pid}};
+    struct process_tree tree = {
+        .group = atomic_load(&f->run->shared->group), .root = f->supervisor, .since = f->supervisor_start};
     return process_tree_signal(tree, signal);
 }
 
 /*
- * Handles the kill timer. Kills the command if it is still running at its deadline, which happens only if the
- * supervisor hangs or is suspended.
+ * Handles the kill timer. Kills the command if it is still running at its deadline. The supervisor does
+ * the same at the same time, unless it hangs or is suspended.
  */
 static void on_timer(struct frontend *f)
 {
@@ -324,6 +326,7 @@ int frontend_run(struct run_state *run, pid_t supervisor, int socket_fd)
 {
     struct frontend f = {.run = run,
                          .supervisor = supervisor,
+                         .supervisor_start = process_start_of(supervisor),
                          .socket_fd = socket_fd,
                          .signal_fd = open_signals(),
                          .timer_fd = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK),

@@ -20,6 +20,7 @@ struct process {
     pid_t parent;
     pid_t group;
     pid_t session;
+    unsigned long long start_ticks;
     bool dead; /* the process is a zombie */
     bool is_descendant;
 };
@@ -32,7 +33,7 @@ struct processes {
 
 /*
  * Parses /proc/NAME/stat, which starts with "pid (comm) state ppid pgrp session". `comm` can itself contain
- * parentheses.
+ * parentheses. The start time is field 22.
  */
 static bool read_process(const char *name, struct process *out)
 {
@@ -47,10 +48,20 @@ static bool read_process(const char *name, struct process *out)
     text[got] = '\0';
     const char *rest = strrchr(text, ')');
     *out = (struct process){.pid = (pid_t)strtol(text, NULL, 10)};
-    bool read =
-        rest != NULL && sscanf(rest, ") %c %d %d %d", &state, &out->parent, &out->group, &out->session) == 4;
+    bool read = rest != NULL &&
+                sscanf(rest, ") %c %d %d %d %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %llu",
+                       &state, &out->parent, &out->group, &out->session, &out->start_ticks) == 5;
     out->dead = state == 'Z' || state == 'X';
     return read;
+}
+
+struct process_start process_start_of(pid_t pid)
+{
+    char name[16];
+    struct process process;
+    (void)snprintf(name, sizeof name, "%d", (int)pid);
+    return read_process(name, &process) ? (struct process_start){process.start_ticks, pid}
+                                        : (struct process_start){0, 0};
 }
 
 static void read_all(struct processes *processes)
@@ -78,11 +89,18 @@ static int by_pid(const void *a, const void *b)
     return (x->pid > y->pid) - (x->pid < y->pid);
 }
 
+static bool is_unrelated(const struct process *child, struct process_start since)
+{
+    bool is_older =
+        child->start_ticks != since.ticks ? child->start_ticks < since.ticks : child->pid < since.pid;
+    return since.pid != 0 && (is_older || child->group == getpgrp());
+}
+
 /*
  * Marks all descendants of `root`. Parents usually have lower PIDs than their children, so one or two passes
  * in PID order are enough.
  */
-static void mark_descendants(struct processes *processes, pid_t root)
+static void mark_descendants(struct processes *processes, pid_t root, struct process_start since)
 {
     if (processes->n == 0) {
         return;
@@ -98,7 +116,8 @@ static void mark_descendants(struct processes *processes, pid_t root)
                     ? NULL
                     : bsearch(&key, processes->all, processes->n, sizeof processes->all[0], by_pid);
             if (process->is_descendant ||
-                (process->parent != root && (parent == NULL || !parent->is_descendant))) {
+                (process->parent == root ? is_unrelated(process, since)
+                                         : parent == NULL || !parent->is_descendant)) {
                 continue;
             }
             process->is_descendant = true;
@@ -151,13 +170,12 @@ unsigned process_tree_signal(struct process_tree tree, int signal)
         (void)kill(-group, signal);
     }
     read_all(&processes);
-    mark_descendants(&processes, getpid());
+    mark_descendants(&processes, tree.root != 0 ? tree.root : getpid(), tree.since);
     for (size_t i = 0; i < processes.n; i++) {
         struct process *process = &processes.all[i];
         bool in_scope = tree.scope == PROCESS_ALL ||
                         (process->session == session) == (tree.scope == PROCESS_SAME_SESSION);
-        process->is_descendant = process->is_descendant && in_scope && process->pid != tree.excluded[0] &&
-                                 process->pid != tree.excluded[1];
+        process->is_descendant = process->is_descendant && in_scope;
         if (!process->is_descendant || process->dead) {
             continue;
         }

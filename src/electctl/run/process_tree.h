@@ -10,9 +10,23 @@
 
 enum process_scope { PROCESS_ALL, PROCESS_SAME_SESSION, PROCESS_OTHER_SESSIONS };
 
+/* Orders processes by age. The PID decides within one clock tick. */
+struct process_start {
+    unsigned long long ticks;
+    pid_t pid;
+};
+
+/* Returns zeros if /proc does not list the process. */
+struct process_start process_start_of(pid_t pid);
+
 struct process_tree {
-    pid_t group;       /* the command's process group, or 0 if unknown */
-    pid_t excluded[2]; /* processes to skip; their descendants are still included */
+    pid_t root;  /* a subreaper below this process whose descendants are meant, or 0 for this process */
+    pid_t group; /* the command's process group, or 0 if unknown */
+    /*
+     * If set, two kinds of the root's children are skipped with their descendants: those that started earlier, and
+     * those in the caller's process group. Children survive execve(), so they need not belong to the command.
+     */
+    struct process_start since;
     enum process_scope scope;
 };
 

@@ -395,10 +395,9 @@ static _Noreturn void run_cleanup_process(const struct run_state *run, int alive
  * detects that as end of file on the pipe `alive`. A failed fork is tolerated, because the frontend and the
  * supervisor still enforce the lease deadline.
  */
-static void start_cleanup_process(struct run_state *run, const int alive[2])
+static void start_cleanup_process(const struct run_state *run, const int alive[2])
 {
-    run->cleanup_pid = fork();
-    if (run->cleanup_pid == 0) {
+    if (fork() == 0) {
         (void)close(alive[1]);
         run_cleanup_process(run, alive[0]);
     }

@@ -94,7 +94,6 @@ struct run_state {
      */
     struct mono period_end;
     struct mono wait_end; /* when --wait expires; MONO_NEVER without it */
-    pid_t cleanup_pid;
     char candidate[RUN_CANDIDATE_BYTES + 1];
     char **command;
     /*
