@@ -184,7 +184,7 @@ def test_the_agent_does_not_wait_for_the_lease_of_a_client_that_died_with_the_co
 
 @pytest.mark.parametrize("connections", ["one for each request", "closed while idle"])
 def test_a_leader_without_an_open_connection_keeps_the_agent(launch, clock, connections):
-    launcher = launch(env=clock.environment())
+    launcher = launch("--grpc.max_connection_idle=30s", env=clock.environment())
     if connections == "closed while idle":
         with launcher.client() as client:
             lead(client)
@@ -202,6 +202,14 @@ def test_a_leader_without_an_open_connection_keeps_the_agent(launch, clock, conn
     assert json.loads(launcher.call("PATCH", "/election/job", {**RENEWAL, "priority": 1})[1])["successor"] == EXITING
     clock.jump(TERM_S + 1)  # the client never resigns
     launcher.finish()
+
+
+def test_an_idle_connection_stays_open_between_the_renewals_of_a_long_term(launch, clock):
+    client = launch(env=clock.environment()).client()
+    lead(client)
+    connection = client.connection.sock
+    clock.jump(1200)
+    assert client.call("GetLeader", **JOB).code == "NOT_FOUND" and client.connection.sock is connection
 
 
 def test_a_member_leaves_its_group_when_the_command_exits(launch, clock):
@@ -249,7 +257,7 @@ def test_a_process_has_time_to_close_before_its_waiting_calls_are_rejected(launc
 
 
 def test_a_grpc_stream_is_drained_without_a_deadline_and_survives_a_crash(launch, clock):
-    launcher = launch("--grpc.max_connection_idle=1h", env=clock.environment())
+    launcher = launch(env=clock.environment())
     holder = PrivateHolder(launcher)
     token = holder.wait("elected").token
     launcher.exit()
