@@ -259,6 +259,7 @@ struct failover {
      * have rejected the renewal because of a handover, and that handover waits for the resignation.
      */
     bool must_resign;
+    struct mono stopped_at;  /* when STOPPING began */
     struct mono renew_until; /* while STOPPING: keep renewing until this time */
     struct mono on_stop_deadline;
     struct mono close_deadline; /* when a closing node stops waiting for on_start */

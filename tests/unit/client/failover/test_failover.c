@@ -426,6 +426,32 @@ static void a_leader_hands_over_with_the_requested_term_unless_its_own_is_longer
     }
 }
 
+static void a_stopping_leader_renews_for_the_drain_timeout_or_one_term(void **state)
+{
+    static const struct {
+        uint64_t token;
+        int32_t drain_ms;
+        int64_t renews_ms;
+    } rows[] = {{11, 30000, 30000}, {11, 1000, 3000}, {10, 30000, 3000}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const struct peer_message message = {.type = PEER_STEP_DOWN,
+                                             .token = rows[i].token,
+                                             .candidate = STR("b"),
+                                             .by_handover = true,
+                                             .drain_ms = rows[i].drain_ms};
+        struct scene s;
+        init(&s, ELECTION_RACE, 1);
+        elect(&s, 11);
+        failover_on_message(&s.f, &message, s.now);
+        failover_step_down(&s.f, s.now);
+        failover_on_message(&s.f, &message, mono_add_ms(s.now, 900));
+        failover_tick(&s.f, mono_add_ms(s.now, rows[i].renews_ms - 1));
+        assert_true(s.f.holds_lease);
+        failover_tick(&s.f, mono_add_ms(s.now, rows[i].renews_ms));
+        assert_false(s.f.holds_lease);
+    }
+}
+
 static void a_handover_that_fails_becomes_a_resignation_of_that_very_token(void **state)
 {
     struct scene s;
@@ -958,6 +984,7 @@ int main(void)
         cmocka_unit_test(a_leader_hands_over_to_a_more_wanted_node_after_its_work_has_ended),
         cmocka_unit_test(a_leader_hands_over_to_whom_it_was_told_to_and_others_come_first_afterwards),
         cmocka_unit_test(a_leader_hands_over_with_the_requested_term_unless_its_own_is_longer),
+        cmocka_unit_test(a_stopping_leader_renews_for_the_drain_timeout_or_one_term),
         cmocka_unit_test(a_handover_that_fails_becomes_a_resignation_of_that_very_token),
         cmocka_unit_test(fail_back_delay_and_min_tenure_are_waited_for),
         cmocka_unit_test(who_died_while_leading_is_not_alive_when_the_next_is_elected),
