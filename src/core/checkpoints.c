@@ -20,6 +20,27 @@ struct checkpoint_entry {
     char bytes[];
 };
 
+static bool contains(struct str text, const char *part)
+{
+    return memmem(text.p, text.n, part, strlen(part)) != NULL;
+}
+
+/*
+ * Looks for the members that job_record_parse() requires. Parsing would be too slow for every write, and a false
+ * match only keeps a checkpoint for longer.
+ */
+static bool is_job_record(struct str text)
+{
+    return str_starts(text, STR("{")) && !contains(text, "\"forgotten\":true") &&
+           ((contains(text, "\"job\":") && contains(text, "\"due_at\":")) ||
+            (contains(text, "\"invoked_at\":") && contains(text, "\"finished_at\":")));
+}
+
+int64_t checkpoint_kept_ms(struct str text)
+{
+    return is_job_record(text) ? JOB_RECORD_KEPT_MS : CHECKPOINT_KEPT_MS;
+}
+
 static int compare_name(const void *name, const struct tree_node *node)
 {
     const struct election_key *key = &CONTAINER_OF(node, const struct checkpoint_entry, order)->key;
@@ -40,13 +61,16 @@ void checkpoints_init(struct checkpoints *table, uint64_t seed)
 {
     election_map_init(&table->by_name, seed);
     table->ordered = NULL;
-    list_init(&table->by_age);
+    list_init(&table->by_age[0]);
+    list_init(&table->by_age[1]);
 }
 
 void checkpoints_fini(struct checkpoints *table)
 {
-    while (!list_is_empty(&table->by_age)) {
-        drop(table, CONTAINER_OF(table->by_age.next, struct checkpoint_entry, age));
+    for (size_t i = 0; i < ARRAY_LENGTH(table->by_age); i++) {
+        while (!list_is_empty(&table->by_age[i])) {
+            drop(table, CONTAINER_OF(table->by_age[i].next, struct checkpoint_entry, age));
+        }
     }
     election_map_fini(&table->by_name);
 }
@@ -62,15 +86,15 @@ void checkpoints_put(struct checkpoints *table, struct str kind, struct str elec
     entry->written = now;
     entry->text = str_from(memcpy(entry->bytes, text.p, text.n), text.n);
     tree_insert(&table->ordered, &entry->order, &(struct election_name){kind, election}, compare_name);
-    list_insert(&table->by_age, &entry->age);
+    list_insert(&table->by_age[is_job_record(entry->text)], &entry->age);
 }
 
-void checkpoints_expire(struct checkpoints *table, struct wall now,
+static void expire_list(struct checkpoints *table, struct list *by_age, struct wall now,
                         void (*dropped)(void *arg, struct str kind, struct str election), void *arg)
 {
-    for (int i = 0; i < EXPIRE_MAX && !list_is_empty(&table->by_age); i++) {
-        struct checkpoint_entry *oldest = CONTAINER_OF(table->by_age.next, struct checkpoint_entry, age);
-        if (oldest->written.us >= now.us - CHECKPOINT_KEPT_MS * 1000) {
+    for (int i = 0; i < EXPIRE_MAX && !list_is_empty(by_age); i++) {
+        struct checkpoint_entry *oldest = CONTAINER_OF(by_age->next, struct checkpoint_entry, age);
+        if (oldest->written.us >= now.us - checkpoint_kept_ms(oldest->text) * 1000) {
             return;
         }
         if (dropped != NULL) {
@@ -80,12 +104,20 @@ void checkpoints_expire(struct checkpoints *table, struct wall now,
     }
 }
 
+void checkpoints_expire(struct checkpoints *table, struct wall now,
+                        void (*dropped)(void *arg, struct str kind, struct str election), void *arg)
+{
+    expire_list(table, &table->by_age[0], now, dropped, arg);
+    expire_list(table, &table->by_age[1], now, dropped, arg);
+}
+
 enum err checkpoints_set(struct checkpoints *table, struct election_request *request, struct wall now)
 {
     if (election_map_size(&table->by_name) >= CHECKPOINTS_MAX &&
         election_map_find(&table->by_name, request->kind, request->election) == NULL) {
         request->reason =
-            STR("too many checkpoints: the limit is 100000 elections; a checkpoint expires after 35 days");
+            STR("too many checkpoints: the limit is 100000 elections; a checkpoint expires after 35 days, "
+                "and a job record after 400");
         return EA_FULL;
     }
     checkpoints_put(table, request->kind, request->election, request->checkpoint, now);

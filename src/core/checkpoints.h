@@ -17,8 +17,11 @@
 struct checkpoints {
     struct election_map by_name;
     struct tree_node *ordered; /* by kind and election */
-    struct list by_age;        /* oldest first */
+    struct list by_age[2];     /* ordinary checkpoints and job records, each oldest first */
 };
+
+/* Returns how long a store keeps this checkpoint after it was written. */
+int64_t checkpoint_kept_ms(struct str text);
 
 void checkpoints_init(struct checkpoints *table, uint64_t seed);
 void checkpoints_fini(struct checkpoints *table);
@@ -28,7 +31,7 @@ void checkpoints_put(struct checkpoints *table, struct str kind, struct str elec
                      struct wall now);
 
 /*
- * Deletes a few checkpoints that are older than CHECKPOINT_KEPT_MS. The optional callback `dropped` is called
+ * Deletes a few checkpoints that are older than checkpoint_kept_ms(). The optional callback `dropped` is called
  * for each.
  */
 void checkpoints_expire(struct checkpoints *table, struct wall now,

@@ -6,7 +6,7 @@
 #include "electctl/jobs_change.h"
 #include "electctl/jobs_lookup.h"
 
-/* Records are kept for at least 35 days after a write, so the record outlives any pause. */
+/* Records are kept for at least 400 days after a write, so the record outlives any pause. */
 #define PAUSE_MAX_US (CONFIG_HOUR_US * 24 * 30)
 
 struct jobs_options {

@@ -1,5 +1,6 @@
 /* Decides when the records of vacant elections are deleted (DESIGN.md, R7). */
 #include "base/mem.h"
+#include "core/checkpoints.h"
 #include "store/record/internal.h"
 
 #define DAY_MS         (INT64_C(24) * 3600 * 1000)
@@ -22,7 +23,8 @@ struct mono retention_due(const struct cas_entry *entry)
     if (entry->is_evicting && view->record.checkpoint.n == 0) {
         kept_ms = 0;
     } else if (view->record.checkpoint.n > 0 || election_options_are_set(&view->options)) {
-        kept_ms = CHECKPOINT_KEPT_MS + DAY_MS; /* the extra day allows for clock differences */
+        /* The extra day allows for clock differences. */
+        kept_ms = checkpoint_kept_ms(view->record.checkpoint) + DAY_MS;
     }
     /*
      * Never delete the record before its lock delay and hold-off have ended, because it is needed to enforce

@@ -35,6 +35,34 @@ static void retention_counts_from_the_last_write(void **state)
     checkpoints_fini(&table);
 }
 
+static void only_a_job_record_outlasts_a_year(void **state)
+{
+    static const struct {
+        const char *text;
+        bool is_kept;
+    } rows[] = {
+        {"{\"job\":{\"due_at\":\"T\"}}", true},
+        {"{\"invoked_at\":\"T\",\"finished_at\":\"T\"}", true},
+        {"{\"job\":{\"due_at\":\"T\",\"forgotten\":true}}", false},
+        {"[{\"job\":{\"due_at\":\"T\"}}]", false},
+        {"{\"job\":7}", false},
+        {"{\"due_at\":7}", false},
+        {"{\"invoked_at\":7}", false},
+        {"{\"finished_at\":7}", false},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct checkpoints table;
+        checkpoints_init(&table, 1);
+        checkpoints_put(&table, STR("k"), STR("e"), str_of(rows[i].text), (struct wall){0});
+        assert_int_equal(set(&table, 1, 0), EA_OK); /* An older job record must not keep this one. */
+        checkpoints_expire(&table, (struct wall){JOB_RECORD_KEPT_MS * 1000}, NULL, NULL);
+        assert_int_equal(election_map_size(&table.by_name), rows[i].is_kept);
+        checkpoints_expire(&table, (struct wall){JOB_RECORD_KEPT_MS * 1000 + 1}, NULL, NULL);
+        assert_int_equal(election_map_size(&table.by_name), 0);
+        checkpoints_fini(&table);
+    }
+}
+
 static void a_full_table_accepts_only_updates(void **state)
 {
     struct checkpoints table;
@@ -51,6 +79,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(retention_counts_from_the_last_write),
+        cmocka_unit_test(only_a_job_record_outlasts_a_year),
         cmocka_unit_test(a_full_table_accepts_only_updates),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
