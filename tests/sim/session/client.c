@@ -239,6 +239,7 @@ void client_init(struct world *world, unsigned index)
     if (world->weather.repeats_calls || (world->weather.step_downs && world_chance(world, 500))) {
         client->way = WAY_WAITS;
     }
+    client->withdraws = world->weather.is_rough && client->term_ms % 2 == 0;
     client->fast = client->fast && client->way == WAY_HOLD;
     (void)snprintf(client->name, sizeof client->name, "c%u", index);
     if (world->weather.step_downs) {

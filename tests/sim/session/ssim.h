@@ -156,6 +156,8 @@ struct client {
     int32_t priority;
     int32_t term_ms;
     bool fast;
+    bool withdraws; /* It withdraws abandoned campaigns and keeps its name, as libelection does. */
+    uint64_t campaign_id;
     struct ticker clock;
     struct talk *stream;   /* a Hold, or the campaign that waits; NULL: none */
     struct talk *question; /* an extension or a resignation */
@@ -228,6 +230,7 @@ struct facts {
     COUNTER(waits_over)          \
     COUNTER(extensions)          \
     COUNTER(resignations)        \
+    COUNTER(withdrawals)         \
     COUNTER(hangs)               \
     COUNTER(deaths)              \
     COUNTER(breaks)              \

@@ -1,6 +1,7 @@
 /* Candidates that wait on the server, and then extend by themselves. */
 #include <inttypes.h>
 
+#include "core/placeholders.h"
 #include "ssim.h"
 
 #define REPEATED_WAIT_MS 600
@@ -33,6 +34,11 @@ static void campaign(struct client *client)
     request.wait = world_chance(world, 200) ? 0 : (int32_t)rng_range(&world->rng, 200, 15000);
     if (world->weather.repeats_calls) {
         repeat_call(client, &request);
+    }
+    if (client->withdraws) {
+        request.campaign_id = ++client->campaign_id;
+        request.exclusive = world->mutation != MUTATION_WITHDRAWS_WITHOUT_EXCLUSIVE;
+        request.wait = request.wait > 0 ? request.wait : REPEATED_WAIT_MS;
     }
     client->asked_at = world->now;
     client->stopped = false;
@@ -73,11 +79,38 @@ static void hand_over(struct client *client)
     world->counters->handovers++;
 }
 
+static void send_withdrawal(struct world *world, void *what, uint64_t campaign_id)
+{
+    struct client *client = what;
+    PB(ResignRequest) request = GRPC__ELECTION_AGENT__V1__RESIGN_REQUEST__INIT;
+    char election[] = {'e', (char)('0' + client->election), '\0'};
+    request.election = election;
+    request.leader = client->name;
+    request.withdraw = campaign_id;
+    request.token = world->mutation == MUTATION_WITHDRAWS_BY_NAME ? 0 : TOKEN_NO_LEASE;
+    NOTE(world, "%s withdraws campaign %" PRIu64, client->name, campaign_id);
+    (void)talk_open(client, (unsigned)rng_below(&world->rng, world->n_agents), ASK_RESIGN, &request.base);
+    world->counters->withdrawals++;
+}
+
+/* A proxy keeps the campaign open, and delays its withdrawal until the next campaign may have won. */
+static void withdraw(struct client *client)
+{
+    struct world *world = client_world(client);
+    int64_t delay_us = world_range_us(world, 0, 3000);
+    world_at(world, world->now + delay_us, send_withdrawal, client, client->campaign_id);
+    world_trouble(world, delay_us + (client->stream->wait_ms + client->term_ms) * US_PER_MS);
+}
+
 /* It waits no more; or another agent is asked at once, while that one may just have won. */
 static void give_up_waiting(struct client *client)
 {
     struct world *world = client_world(client);
-    talk_close(client->stream);
+    if (client->withdraws && client->question == NULL && !client_believes(client)) {
+        withdraw(client);
+    } else {
+        talk_close(client->stream);
+    }
     client->stream = NULL;
     client->quiet_until = world->now + world_range_us(world, 0, 1000);
     world->counters->closes++;
