@@ -17,6 +17,17 @@ const fact = (term, ...text) => h('div', {}, h('dt', {}, term), h('dd', {}, ...t
 
 const OPTIONS = [['Fail-back delay', 'fail_back_delay'], ['Minimum tenure', 'min_tenure'], ['Lock delay', 'lock_delay']];
 
+// A handover also succeeds if the leader's lease expires, which only the history shows.
+async function drainWarning(kind, name, { from, token }) {
+  try {
+    const { events } = await readElection(kind, name);
+    const hasExpired = events.some((event) => event.action === 'expired' && event.token === token);
+    return hasExpired ? ` Warning: the lease of ${from} expired before it stopped, so its work may still be running.` : '';
+  } catch {
+    return ` Warning: the history is unavailable, so the work of ${from} may still be running.`;
+  }
+}
+
 export class One {
   kind = '';
   name = '';
@@ -75,8 +86,9 @@ export class One {
   async act(method, body, done) {
     say(this.told, body.drain && body.from ? `Waiting for ${body.from} to stop.` : '');
     try {
-      await json(method, electionPath(this.kind, this.name), body, body.drain);
-      say(this.told, done);
+      const { kind, name } = this;
+      await json(method, electionPath(kind, name), body, body.drain);
+      say(this.told, done + (body.drain && body.from ? await drainWarning(kind, name, body) : ''));
     } catch (error) {
       say(this.told, `Failed: ${error.message}`);
       this.refused(error);

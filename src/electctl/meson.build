@@ -28,6 +28,7 @@ electctl_lib = static_library(
     'doctor/agent.c',
     'doctor/doctor.c',
     'doctor/metrics_parser.c',
+    'drain_result.c',
     'elect.c',
     'elect_info.c',
     'help.c',

@@ -135,6 +135,12 @@ const char *object_text(const json_t *object, const char *name)
     return text != NULL ? text : "";
 }
 
+uint64_t object_token(const json_t *object)
+{
+    uint64_t token = 0;
+    return str_to_u64(str_of(object_text(object, "token")), &token) ? token : 0;
+}
+
 struct wall object_time(const json_t *object, const char *name)
 {
     struct tm parts = {0};

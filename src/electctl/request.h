@@ -67,3 +67,6 @@ const char *object_text(const json_t *object, const char *name);
 
 /* Returns a timestamp field of a JSON object, or 0 if it is missing or malformed. */
 struct wall object_time(const json_t *object, const char *name);
+
+/* Returns the fencing token in the field `token`, or 0 if it is missing or malformed. */
+uint64_t object_token(const json_t *object);

@@ -114,6 +114,18 @@ def test_it_says_when_it_has_lost_touch_and_finds_back(agents, chromium):
     page.shows(job="bob")
 
 
+def test_a_drain_that_ends_by_expiry_shows_a_warning(clock, agents, chromium):
+    agent = agents().start()
+    campaign(agent, "job", "ann", 60000)
+    campaign(agent, "job", "bob")
+    page = Page(chromium, agent.url + "/#default/job")
+    page.until(lambda: "ann" in page.text("#one .now"), "the election")
+    page.all("#one input[name=to]")[0].send_keys("bob", ENTER)
+    page.until(lambda: agent.json("PATCH", "/election/job", {"leader": "ann", "term": 60000})[0] == 409, "the drain")
+    clock.jump(60)
+    page.until(lambda: "Handed over to bob. Warning: the lease of ann expired" in page.text("#one .told"), "the warning")
+
+
 def test_an_operator_hands_over_and_ends_a_leadership(agents, chromium):
     agent = agents().start()
     campaign(agent, "cron/backup", "ann")

@@ -98,7 +98,7 @@ def start_agent(request: pytest.FixtureRequest, agents: Callable[..., Agent], st
 def test_the_pause_of_a_direct_leader_lasts_as_requested(request: pytest.FixtureRequest, agents: Callable[..., Agent], store: str, route: str,
                                                          release: str | None) -> None:
     def pause() -> None:
-        if route == "--host":  # without electctl, which would repeat a pause that came out short
+        if route == "--host":  # without electctl, which would renew a pause that came out short
             body = {"leader": "maintenance", "term": PAUSE_MS, "drain": 10000}
             assert agent.json("PUT", "/election/scheduler", body)[0] == 200
         else:

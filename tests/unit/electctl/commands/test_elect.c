@@ -77,14 +77,48 @@ static void a_renewal_or_resignation_reports_its_result(void **state)
 #define LEFT(ms)  "200 {'token':'7','expires_in':" #ms "}"
 #define B_IS_LIVE "200 {'candidates':[{'name':'b'}]}"
 
-static void a_pause_that_came_out_short_is_repeated(void **state)
+#define STOPPED     INFO "200 {}"
+#define B_LEADS(ms) INFO "200 {'leader':'b','token':'7','expires_in':" #ms "}"
+#define HELD        "409 {'message':'held'}"
+
+static void a_pause_that_came_out_short_is_renewed(void **state)
 {
     static const struct script_row rows[] = {
-        {PAUSE, {INFO LEASE, "PUT -> " LEFT(540000)}, 0, "b leads now*"},
-        {PAUSE, {INFO LEASE, "PUT -> " LEFT(539999), "PUT *'from':'b' -> " LEFT(600000)}, 0, "*for 10 min*"},
-        {PAUSE, {INFO LEASE, "PUT -> " LEFT(4000), "PUT -> " UNAVAILABLE}, 3, "electctl: no quorum\n"},
+        {PAUSE, {INFO LEASE, "PUT -> " LEFT(540000), STOPPED}, 0, "b leads now*"},
+        {PAUSE,
+         {INFO LEASE, "PUT -> " LEFT(539999), "PATCH *'token':'7' -> " LEFT(600000), STOPPED},
+         0,
+         "*for 10 min*"},
+        {PAUSE, {INFO LEASE, "PUT -> " LEFT(4000), "PATCH -> " UNAVAILABLE}, 3, "electctl: no quorum\n"},
+        {PAUSE, {INFO LEASE, "PUT -> " LEFT(4000), "PATCH -> " HELD, STOPPED}, 0, "*for 4.0 s\n"},
+        {PAUSE, {B_LEADS(590000), "PUT -> " LEFT(590000), "PATCH -> " LEFT(600000)}, 0, "*for 10 min*"},
+        {PAUSE, {B_LEADS(590000), "PUT -> " LEFT(590000), "PATCH -> " HELD}, 1, "electctl: held\n"},
         {PAUSE, {INFO B_IS_LIVE, "PUT -> " LEFT(4000)}, 0, "b leads now*"},
         {"elect handover e b 10m", {INFO LEASE, "PUT -> " LEFT(4000)}, 0, "b leads now*"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+#define GRANTED              "PUT -> 200 {'token':'9'}"
+#define EVENT(action, token) INFO "200 {'events':[{'action':'" action "','token':'" #token "'}]}"
+
+static void a_handover_warns_if_it_did_not_have_the_requested_effect(void **state)
+{
+    static const struct script_row rows[] = {
+        {PAUSE, {INFO LEASE, GRANTED, EVENT("resigned", 7)}, 0, "b leads now, token 9\n"},
+        {PAUSE, {INFO LEASE, GRANTED, EVENT("expired", 6)}, 0, "b leads now, token 9\n"},
+        {PAUSE, {INFO LEASE, GRANTED, EVENT("expired", 9)}, 0, "b leads now, token 9\n"},
+        {PAUSE, {INFO LEASE, GRANTED, EVENT("expired", 7)}, 0, "b leads*warning: *may still be running*"},
+        {PAUSE " -o json", {INFO LEASE, GRANTED, EVENT("expired", 8)}, 0, "{*'warning':'*expired*"},
+        {PAUSE, {INFO LEASE, GRANTED, INFO UNAVAILABLE}, 0, "b leads*warning: cannot read*"},
+        {PAUSE, {INFO NOT_FOUND, GRANTED}, 0, "b leads*warning: the election was unknown*"},
+        {"elect handover e c 1s", {B_LEADS(61000), GRANTED}, 0, "c leads now, token 9\n"},
+        {"elect handover e c 1s", {B_LEADS(61001), GRANTED}, 0, "c leads*warning: *elect resign*"},
+        {"elect step-down e -o json",
+         {GET LEASE, PROBE NOT_FOUND, GRANTED, EVENT("expired", 7), "DELETE -> 200 {}"},
+         0,
+         "{'previous':*'warning':'*expired*waiting for 'a.*",
+         true},
     };
     script_check(rows, ARRAY_LENGTH(rows));
 }
@@ -103,9 +137,9 @@ static void a_terminal_is_warned_if_two_leaders_can_overlap(void **state)
          true},
         {"elect handover e b 1s", {INFO NOT_FOUND, "PUT -> " LEASE}, 0, "b leads now, token 7\n", true},
         {"elect handover e b 1s --drain 2s",
-         {INFO LEASE, "PUT *:2000 -> " LEASE},
+         {INFO LEASE, "PUT *:2000 -> " LEASE, STOPPED},
          0,
-         "b leads now, token 7\n",
+         "b leads now, token 7\nelectctl: waiting for 'a.0123456789abcdef' to stop; *renewal\n",
          true},
         {"elect handover e b 1s --token 7",
          {INFO LEASE, "PUT *'token':'7' -> " LEASE},
@@ -148,15 +182,16 @@ static void a_step_down_stops_at_the_first_failure(void **state)
          1,
          "electctl: held\n"},
         {"elect step-down e",
-         {GET LEASE, PROBE NOT_FOUND, "PUT -> 200 {}", "DELETE -> " UNAVAILABLE},
+         {GET LEASE, PROBE NOT_FOUND, "PUT -> 200 {}", STOPPED, "DELETE -> " UNAVAILABLE},
          3,
          "electctl: no quorum\n"},
         {"elect step-down e --drain 2s",
-         {GET LEASE, PROBE NOT_FOUND, "PUT *:2000 -> 200 {}", "DELETE -> 200 {}"},
+         {GET LEASE, PROBE NOT_FOUND, "PUT *:2000 -> 200 {}", STOPPED, "DELETE -> 200 {}"},
          0,
          "a.0123456789abcdef has stepped down\n"},
         {"elect step-down e --from a -o json",
-         {GET LEASE, PROBE NOT_FOUND, "PUT *'from':'a.0123456789abcdef' -> 200 {}", "DELETE -> 200 {}"},
+         {GET LEASE, PROBE NOT_FOUND, "PUT *'from':'a.0123456789abcdef' -> 200 {}", STOPPED,
+          "DELETE -> 200 {}"},
          0,
          "{'previous':'a.0123456789abcdef'}\n"},
     };
@@ -169,7 +204,8 @@ int main(void)
         cmocka_unit_test(an_invalid_argument_sends_no_request),
         cmocka_unit_test(a_campaign_succeeds_only_if_it_is_elected),
         cmocka_unit_test(a_renewal_or_resignation_reports_its_result),
-        cmocka_unit_test(a_pause_that_came_out_short_is_repeated),
+        cmocka_unit_test(a_pause_that_came_out_short_is_renewed),
+        cmocka_unit_test(a_handover_warns_if_it_did_not_have_the_requested_effect),
         cmocka_unit_test(a_terminal_is_warned_if_two_leaders_can_overlap),
         cmocka_unit_test(a_handover_keeps_its_condition),
         cmocka_unit_test(a_step_down_stops_at_the_first_failure),

@@ -1,0 +1,17 @@
+#include "electctl/drain_result.h"
+
+#include "electctl/request.h"
+
+const char *drain_expired_leader(const json_t *info, uint64_t first, uint64_t successor)
+{
+    size_t i;
+    json_t *event;
+    json_array_foreach(json_object_get(info, "events"), i, event)
+    {
+        uint64_t token = object_token(event);
+        if (strcmp(object_text(event, "action"), "expired") == 0 && token >= first && token < successor) {
+            return object_text(event, "leader");
+        }
+    }
+    return NULL;
+}
