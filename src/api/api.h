@@ -53,6 +53,12 @@ extern const struct http_handler api_admin_handler;
 void api_set_draining(struct api *api);
 
 /*
+ * Calls `done` once the worker has made its last renewals for leaders that are still stopping. Call it on the
+ * worker's thread, after api_set_draining() and the last request.
+ */
+void api_wait_for_renewals(struct api_worker *worker, void (*done)(void *user), void *user);
+
+/*
  * Call when the store's status may have changed (store_options.on_status), to update the health watchers of
  * all workers. Thread-safe.
  */

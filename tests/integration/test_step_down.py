@@ -1,11 +1,12 @@
 """`electctl elect step-down`: the work moves to another replica, and only after it has stopped."""
 import subprocess
 import sys
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from harness.agent import BUILD, wait_for
+from harness.agent import BUILD, Agent, wait_for
 from harness.electctl import Electctl
 from harness.holders import Obedient
 from harness.pairs import LONG, elapse, eventually, now, on_redis, pair, postgres_for, quick_on_one_agent  # noqa: F401
@@ -111,6 +112,27 @@ def test_the_lease_lasts_for_a_drain_that_is_longer_than_the_term(pair, resigns)
         finish_step_down(here, token, command)
     eventually(other.done, "the successor")
     assert other.result()[1]["elected"] and command.result()[0] == 0
+    assert ("its work may still be running" in command.result()[2]) != resigns
+
+
+@pytest.mark.parametrize("store", ["redis", "postgres"])
+def test_the_store_does_not_remember_a_drain_as_a_term(request: pytest.FixtureRequest, agents: Callable[..., Agent], store: str) -> None:
+    server = request.getfixturevalue("redis") if store == "redis" else postgres_for(request)
+    agent = agents(DRIVER=None, STORE=server.url if store == "redis" else server.url()).start()
+    finish_step_down(agent, *begin_step_down(agent, agent, drain="10m"))
+    if store == "redis":
+        assert int(server.call("HGET", "ela/info/node", "max_term")) == LONG
+    else:
+        assert f'"longest":{LONG},' in server.sql("SELECT value FROM ela_records WHERE key = 'election/default/job'")
+
+
+@pytest.mark.parametrize("pair", ["redis"], indirect=True)
+def test_a_drain_outlasts_the_shutdown_of_the_leaders_agent(pair: tuple[Agent, Agent]) -> None:
+    here, there = pair
+    token, command = begin_step_down(there, here, term=15000, drain="50s")
+    here.stop()
+    elapse(20)
+    finish_step_down(there, token, command)
 
 
 @pytest.mark.thorough
@@ -138,6 +160,7 @@ def test_step_downs_on_postgresql(request, agents, clock):
 
     test_another_replica_overtakes_the_former_leader_and_its_siblings(start("order"))
     test_the_lease_lasts_for_a_drain_that_is_longer_than_the_term(start("drain"), True)
+    test_the_lease_lasts_for_a_drain_that_is_longer_than_the_term(start("expiry"), False)
 
 
 def test_a_private_agent_pauses_candidates_of_any_name(launch, clock):

@@ -8,8 +8,8 @@
 
 #include "store/embedded/table/lease_table.h"
 
-/* Every write searches the list, so it is short. Further leases count like ordinary ones. */
-#define HANDED_TERMS_MAX 128
+/* Every write searches the list, so it is bounded. Further leases count like ordinary ones. */
+#define HANDED_TERMS_MAX 1024
 
 struct handed_term;
 

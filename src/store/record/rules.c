@@ -399,7 +399,9 @@ static void add_term(struct cas_record *record, const struct cas_plan *plan, con
     int64_t ms = is_vacant ? 0 : plan->term_ms;
     /* A lost write may have been the holder's first renewal (H6). */
     bool is_complete = view_exists(view) && !view->record.inherited;
-    record->is_unused = record->is_unused && is_complete && !plan->shows_use;
+    /* A drained leader has a term of its own. Its last checkpoint and its resignation do not use the drain's. */
+    bool is_used = plan->shows_use && (record->used_term_ms == 0 || plan->kind == PLAN_RENEW);
+    record->is_unused = record->is_unused && is_complete && !is_used;
     if (is_grant && view->record.token == plan->token) {
         return; /* the write is repeated (R4), and one nonce must stand for one record (R11) */
     }

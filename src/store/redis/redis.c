@@ -563,6 +563,7 @@ static void close_store(struct store *store)
 const struct store_ops store_redis_ops = {
     .name = "redis",
     .sharing = STORE_SHARED,
+    .remembers_terms = true,
     .is_pipelined = true,
     .partial_count = true,
     .settings = read_settings,

@@ -20,7 +20,7 @@ enum step {
     LONG_CAMPAIGN,   /* by "x" with the long term */
     PAUSE,           /* a handover to "x" with the long term */
     CAMPAIGN_FOR,    /* a handover with drain finds the election vacant */
-    EXTEND,          /* a handover with drain finds that "x" leads */
+    EXTEND,          /* a drain or a repeated pause extends the lease of "x" */
     CLAIM,           /* "x" takes the lease with the short term */
     LONG_CLAIM,      /* the same with the long term */
     RENEW,           /* by "x" with the long term */
@@ -127,8 +127,12 @@ static void a_term_is_forgotten_only_if_its_lease_has_ended_unused(void **state)
         {{CAMPAIGN, RESIGN, CAMPAIGN_FOR, RESUME}, SHORT_MS},
         {{CAMPAIGN, EXTEND}, LONG_MS},
         {{CAMPAIGN, EXTEND, RESUME}, SHORT_MS},
+        {{CAMPAIGN, EXTEND, RESIGN}, SHORT_MS},
+        {{CAMPAIGN, EXTEND, CHECKPOINT, RESIGN}, SHORT_MS},
+        {{CAMPAIGN, EXTEND, EXPIRE, CAMPAIGN}, SHORT_MS},
         {{PAUSE, RESUME}, 0},
         /* A leader has used the long term, or may have. */
+        {{CAMPAIGN, EXTEND, RENEW, RESIGN}, LONG_MS},
         {{PAUSE, RENEW, RESUME}, LONG_MS},
         {{PAUSE, LONG_CAMPAIGN, RESUME}, LONG_MS},
         {{PAUSE, LONG_CLAIM, RESUME}, LONG_MS},
