@@ -2,7 +2,7 @@
 
 EA_TEST_VARIANT names the build under test (release, asan, tsan, coverage). EA_TEST_PART=quick leaves out the tests marked `thorough`, and in
 the release build also those marked `repetition`. EA_TEST_PART=rest runs the thorough tests, and all that the ASan build leaves out.
-EA_TEST_HANGS_S overrides the time limit of a test.
+EA_TEST_PART=sample runs the few of those that CI needs for every change. EA_TEST_HANGS_S overrides the time limit of a test.
 """
 import ctypes
 import faulthandler
@@ -41,13 +41,32 @@ ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test
 THREADS = {"test_library_options", "test_clock", "test_agent_leases", "test_agent_pods", "test_chaos", "test_crash", "test_crowd", "test_library", "test_library_examples",
            "test_library_safety", "test_library_servers", "test_program", "test_redis", "test_redis_cluster", "test_redis_history", "test_sessions",
            "test_access", "test_checkpoints", "test_scheduler", "test_postgres", "test_postgres_clients"}
+# The sample has all tests of these files.
+SAMPLE = {"test_linearizability", "test_released_names"}
 
 HANGS_S = 300
 THOROUGH_HANGS_S = 600 if VARIANT == "release" else 1500
 STDERR = pytest.StashKey[int]()  # the one that is not captured
 
 
+class Progress:
+    """Keeps the count of finished tests in a file."""
+
+    def __init__(self, file: str, session: pytest.Session) -> None:
+        self.file, self.session, self.finished = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o666), session, 0
+
+    def pytest_runtest_logfinish(self) -> None:
+        self.finished += 1
+        os.pwrite(self.file, f"{self.finished}/{self.session.testscollected} Python tests".encode(), 0)  # the text never gets shorter
+
+
+def pytest_sessionstart(session: pytest.Session) -> None:
+    if (file := session.config.getoption("progress_file")) and not hasattr(session.config, "workerinput"):
+        session.config.pluginmanager.register(Progress(file, session))
+
+
 def pytest_addoption(parser):
+    parser.addoption("--progress-file", help="keep the count of finished tests here, for tools/test.py")
     parser.addoption("--selection-file", help="write the number of deferred tests and the files with timed or serial tests here, for tools/test.py")
 
 
@@ -133,8 +152,19 @@ def needs_earlier_release(item: pytest.Item) -> bool:
     return is_thorough(item) and not vars(item.module).keys().isdisjoint({"released", "previous", "previous_agent"})
 
 
+def is_in_sample(item: pytest.Item) -> bool:
+    """Besides SAMPLE: the cases for the oldest and the newest release, and the quick tests that need Go, Java or a Git checkout."""
+    parameters = {value for value in item.callspec.params.values() if isinstance(value, str)} if hasattr(item, "callspec") else set()
+    previous = sys.modules.get("harness.previous")
+    if item.path.stem in SAMPLE or (previous and parameters & set(previous.SAMPLE)):
+        return True
+    return is_selected(item, "quick") and (item.path.stem == "test_version" or bool(parameters & {"go", "java"}))
+
+
 def is_selected(item, part):
     """CI runs the quick tests in a minimal root, which skips those that need Go, Java or privileges. "rest" and ASan make up for that."""
+    if part == "sample":
+        return is_in_sample(item)
     if part == "quick":
         return not is_thorough(item) and not (VARIANT == "release" and is_repetition(item))
     return is_thorough(item) or is_release_only(item.path)

@@ -9,7 +9,7 @@ shift
 mkdir -p "$dir"
 exec 9<"$dir"
 flock 9
-log=$(mktemp)
+log=${BUILD_LOG:-$(mktemp)} # tools/test.py reads the progress from it
 trap 'rm -f "$log"' EXIT
 
 [ -z "${BUILD_WERROR:-}" ] || set -- "$@" -Dwerror=true

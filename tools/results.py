@@ -8,6 +8,8 @@ import shlex
 import xml.etree.ElementTree as ElementTree
 from collections.abc import Mapping, Sequence
 
+from progress import report
+
 EXPECTED_SKIPS = pathlib.Path(__file__).resolve().parent.parent / os.environ.get("EA_TEST_EXPECTED_SKIPS", "tests/expected_skips.txt")
 
 CMOCKA_OK = re.compile(r"^\[       OK \] ", re.M)
@@ -35,14 +37,14 @@ def report_failure(title: str, output: str, command: Sequence[str], variables: M
     """Prints the output, and the command that repeats the test from the root of the checkout."""
     variables = {"EA_TEST_SEED": "1", **{name: value for name, value in os.environ.items() if name.startswith("EA_TEST_")}, **variables}
     assignments = " ".join(f"{name}={shlex.quote(value)}" for name, value in variables.items())
-    print(f"--- {title}\n{output}\nTo repeat: {assignments} {shlex.join(command)}\n---", flush=True)
+    report(f"--- {title}\n{output}\nTo repeat: {assignments} {shlex.join(command)}\n---")
 
 
 def count_skip(variant: str, test: str, reason: str) -> Counts:
     patterns = [line for line in EXPECTED_SKIPS.read_text().splitlines() if line.strip() and not line.startswith("#")]
     description = f"{variant}: {test}: {reason}"
     if os.environ.get("CI") and not any(re.fullmatch(pattern, description) for pattern in patterns):
-        print(f"unexpected skip in CI (see tests/{EXPECTED_SKIPS.name}): {description}", flush=True)
+        report(f"unexpected skip in CI (see tests/{EXPECTED_SKIPS.name}): {description}")
         return Counts(failed=1)
     skip_reasons[reason] += 1
     return Counts(skipped=1)
@@ -61,10 +63,10 @@ def count_program(variant: str, program: str, result: str, output: str) -> Count
     return sum((count_skip(variant, program, name) for name in sorted(skipped)), counts)
 
 
-def count_junit(variant: str, report: pathlib.Path) -> Counts:
+def count_junit(variant: str, file: pathlib.Path) -> Counts:
     """A module that is skipped at import appears in the report as one skipped test."""
     counts = Counts()
-    for case in ElementTree.parse(report).iter("testcase"):
+    for case in ElementTree.parse(file).iter("testcase"):
         skip = case.find("skipped")
         if case.find("failure") is not None or case.find("error") is not None:
             counts.failed += 1

@@ -4,6 +4,9 @@
     tools/test.py                    the release build without thorough tests and repetitions, and the quick lint checks
     tools/test.py --all              everything: also thorough tests, chaos, ASan+UBSan and TSan builds, and all linters
     tools/test.py --rest             --all without the longest chaos rounds, and the release build's C and quick tests that ASan repeats
+    tools/test.py --sample           the part of --rest that CI runs for every change: all linters, the libraries, the quick C tests
+                                     under ASan, Porcupine, and compatibility with the oldest and the newest release
+    tools/test.py --build-only       only the builds of the run that the other options select
     tools/test.py --frameworks       only tests/frameworks and `mvn test`, which no other run includes; `make test-frameworks` prepares them
     tools/test.py --only release     all tests of one build (release, asan, tsan), the suites in clients/ (libraries), or lint
     tools/test.py --only archive     the release archive of the last commit, in a new Debian root
@@ -23,15 +26,19 @@ import glob
 import importlib.util
 import json
 import os
+import pathlib
 import random
 import re
 import shutil
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
 import library_tests
+import progress
+from progress import report
 from results import Counts, count_junit, count_program, count_skip, report_failure, skip_reasons
 from steps import ROOT, SILENCE_S, handle_signals, run
 
@@ -45,7 +52,8 @@ THOROUGH_JOBS_PER_CORE = 2
 # Timed tests sleep most of the time, but need a free core when they wake up.
 TIMED_JOBS = {"release": CORES * 3 // 2}
 # Hands out tests one at a time, so that all workers finish together. Tests of one xdist_group share a worker and its fixtures.
-DISTRIBUTION = ["--dist", "loadgroup"]
+# A hung test ends its worker, and then the pass. This scheduler would give a replacement the finished tests, and wait for them forever.
+DISTRIBUTION = ["--dist", "loadgroup", "--max-worker-restart=0"]
 # Uses only the CPU time that the tests leave, so it cannot delay them.
 IDLE = ["chrt", "--idle", "0"]
 IDLE_SILENCE_S = 4 * SILENCE_S
@@ -88,10 +96,6 @@ SANITIZERS = {
 }
 
 
-def report(text: str) -> None:
-    print(text, flush=True)
-
-
 def has_program(name: str) -> bool:
     return bool(shutil.which(name) or glob.glob(f"/usr/lib/postgresql/*/bin/{name}"))
 
@@ -127,7 +131,10 @@ def build(name: str, priority: Sequence[str]) -> bool:
             paths += {os.path.relpath(test[0], ROOT / spec["dir"]) for test in c_tests(name, {"quick", "thorough"}).values()}
             env["BUILD_TARGETS"] = " ".join(sorted(paths))
     if result is None or result.returncode == 0:
-        result = run(command, env, IDLE_SILENCE_S)
+        with progress.task(f"{name}, build"), tempfile.TemporaryDirectory() as work:
+            log = pathlib.Path(work, "log")
+            progress.follow(log, lambda text: "".join(f"{count} steps" for count in re.findall(r"^\[(\d+/\d+)\]", text, re.M)[-1:]))
+            result = run(command, {**env, "BUILD_LOG": str(log)}, IDLE_SILENCE_S)
     if result.returncode != 0:
         report(f"{name}: does not build\n{result.stdout}")
     return result.returncode == 0
@@ -145,6 +152,7 @@ def run_c_tests(name: str, pattern: str | None, suites: set[str]) -> Counts:
     directory, base = ROOT / BUILDS[name]["dir"], "-".join(sorted(suites))
     log = directory / "meson-logs" / f"{base}.json"
     log.unlink(missing_ok=True)
+    progress.follow(log, lambda text: f"{len(text.splitlines())}/{len(tests)} C programs")
     # Timeouts are meant for hangs, not for a busy machine.
     result = run(["meson", "test", "-C", str(directory), "--no-rebuild", "--quiet", "--logbase", base, "--timeout-multiplier", "8",
                   "--num-processes", str(CORES), *tests], {**os.environ, **SANITIZERS}, IDLE_SILENCE_S)
@@ -179,9 +187,9 @@ def run_simulations(pattern: str | None) -> Counts:
         return sum(pool.map(simulate, tests, tests.values()), Counts())
 
 
-def build_earlier_releases() -> None:
+def build_earlier_releases(sample: bool) -> None:
     """Only saves time. A test builds any release that is still missing, and reports the error if that fails."""
-    run([*IDLE, "env", "-C", "tests/integration", PYTHON, "-m", "harness.previous"], silence_s=IDLE_SILENCE_S)
+    run([*IDLE, "env", "-C", "tests/integration", PYTHON, "-m", "harness.previous", *(["--sample"] if sample else [])], silence_s=IDLE_SILENCE_S)
 
 
 def pytest_env(name: str, part: str) -> dict[str, str]:
@@ -194,10 +202,12 @@ def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part:
     if not has_module("pytest"):
         return count_skip(name, what, "pytest is not installed, so no Python test ran")
     directory = ROOT / BUILDS[name]["dir"]
-    junit, selection = directory / f"pytest-{what}-{part}.xml", directory / f"pytest-{what}-{part}.json"
-    junit.unlink(missing_ok=True)
-    selection.unlink(missing_ok=True)
-    command = [PYTHON, "-m", "pytest", *arguments, "-q", "-p", "no:cacheprovider", f"--junitxml={junit}", f"--selection-file={selection}"]
+    junit, selection, count = (directory / f"pytest-{what}-{part}.{suffix}" for suffix in ("xml", "json", "progress"))
+    for file in junit, selection, count:
+        file.unlink(missing_ok=True)
+    progress.follow(count)
+    command = [PYTHON, "-m", "pytest", *arguments, "-q", "-p", "no:cacheprovider", f"--junitxml={junit}", f"--selection-file={selection}",
+               f"--progress-file={count}"]
     if pattern:
         command += ["-k", pattern]
     env = pytest_env(name, "" if part == "all" or pattern else part)
@@ -230,21 +240,27 @@ def workers(count: int) -> list[str]:
 
 def run_pass(title: str, *jobs: Callable[[], Counts]) -> Counts:
     """Runs the jobs concurrently and prints their sum."""
+    def run_job(job: Callable[[], Counts]) -> Counts:
+        with progress.task(title):
+            return job()
+
     start = time.monotonic()
     with concurrent.futures.ThreadPoolExecutor(len(jobs)) as pool:
-        counts = sum(pool.map(lambda job: job(), jobs), Counts())
+        counts = sum(pool.map(run_job, jobs), Counts())
     report(f"{title}: {counts} ({time.monotonic() - start:.0f} s)")
     return counts
 
 
 def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts:
-    """Runs the passes of one build. `part` is "quick", "rest" or "all"."""
+    """Runs the passes of one build. `part` is "quick", "sample", "rest" or "all"."""
     def python(what: str, *arguments: str, part: str = part) -> Callable[[], Counts]:
         return lambda: run_pytest(name, pattern, what, *arguments, part=part)
 
+    if part == "sample" and name != "release":
+        return run_pass(f"{name}, C tests", lambda: run_c_tests(name, pattern, {"quick"}))
     # The thorough C tests are further store configurations. --rest runs them only in the sanitizer builds.
-    suites = set() if part == "rest" else {"quick", "thorough"} if chaos or pattern else {"quick"}
-    if part != "quick":
+    suites = set() if part in ("sample", "rest") else {"quick", "thorough"} if chaos or pattern else {"quick"}
+    if part in ("rest", "all"):
         suites.add("scripts")
     jobs = CORES * (JOBS_PER_CORE[name] if part == "quick" else THOROUGH_JOBS_PER_CORE)
     found = find_tests(name, pattern) if pattern else None
@@ -261,7 +277,7 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
         if files:
             total += run_pass(f"{name}, {mark}", python(mark, *files, "-m", mark, *(workers(TIMED_JOBS.get(name, CORES)) if mark == "timed" else [])))
     if chaos:
-        total += run_pass(f"{name}, chaos", python("chaos", "tests/chaos", *workers(3), part="all" if part == "all" else "quick"))
+        total += run_pass(f"{name}, chaos", python("chaos", "tests/chaos", *workers(3), part="quick" if part == "rest" else part))
     return total
 
 
@@ -287,14 +303,17 @@ def summarize(total: Counts, *notes: str) -> int:
         total.failed = 1
     for reason, count in skip_reasons.most_common():
         report(f"{count} skipped: {reason}")
-    print(*notes, total, sep="\n")
+    report("\n".join([*notes, str(total)]))
     return 1 if total.failed else 0
 
 
+@progress.display()
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--rest", action="store_true")
+    parser.add_argument("--sample", action="store_true")
+    parser.add_argument("--build-only", action="store_true")
     parser.add_argument("--frameworks", action="store_true")
     parser.add_argument("--only", action="append", choices=[*BUILDS, "archive", "libraries", "lint"])
     parser.add_argument("-k", dest="pattern")
@@ -302,12 +321,14 @@ def main() -> int:
     options = parser.parse_args()
     if options.pattern and "libraries" in (options.only or []):
         parser.error("-k does not apply to --only libraries; select tests with the library's own test command")
-    wanted = options.only or (["release", "asan", "tsan"] if options.all or options.rest else ["release"])
+    wanted = options.only or (["release", "asan", "tsan"] if options.all or options.rest else ["release", "asan"] if options.sample else ["release"])
     if not options.only and not options.pattern:
         wanted += ["lint", "libraries", *(["archive"] if options.all or options.rest else [])]
     names = [name for name in BUILDS if name in wanted]
-    quick = not options.all and not options.rest and options.only in (None, ["coverage"])
+    quick = not (options.all or options.rest or options.sample) and options.only in (None, ["coverage"])
     handle_signals()
+    if options.build_only:
+        return 0 if all(build(name, []) for name in names) else 1
     if options.frameworks:
         frameworks = functools.partial(run_pytest, "release", options.pattern, "frameworks", "tests/frameworks", *workers(CORES * THOROUGH_JOBS_PER_CORE))
         maven = Counts() if options.pattern else run_pass("mvn test", library_tests.maven)
@@ -323,13 +344,13 @@ def main() -> int:
         is_thorough = "release" in wanted and not quick
         built = {name: background.submit(build, name, []) for name in names[:1]}
         if is_thorough and not options.pattern:
-            background.submit(build_earlier_releases)
+            background.submit(build_earlier_releases, options.sample)
         built |= {name: background.submit(build, name, IDLE) for name in names[1:]}
         linted = background.submit(run_pass, "lint", functools.partial(lint, quick)) if "lint" in wanted else None
         # These run during the build, or while pytest collects its tests.
         libraries = [library_runner.submit(run_pass, "libraries", *library_tests.SUITES) for _ in range(options.repeat) if "libraries" in wanted]
         simulated = None
-        if is_thorough and built["release"].result():
+        if is_thorough and not options.sample and built["release"].result():
             simulated = background.submit(run_pass, "long simulations", functools.partial(run_simulations, options.pattern))
         for name in names:
             if not built[name].result():
@@ -341,7 +362,7 @@ def main() -> int:
             # Thorough tests are slow under a sanitizer and cover little more code. Those marked `sanitized` run anyway.
             part = "quick" if quick or (name != "release" and not options.only) else "rest" if options.rest else "all"
             for _ in range(options.repeat):
-                counts = test_build(name, options.pattern, part, chaos=not quick)
+                counts = test_build(name, options.pattern, "sample" if options.sample else part, chaos=not quick)
                 total += counts
             if quick and not options.pattern:
                 total.deferred = counts.deferred + len(c_tests(name, {"thorough", "scripts", "long"}))

@@ -1,5 +1,5 @@
-# Runs .ci/run, and for a pull request also `make test` by itself. For a tag, it builds and tests the release and attaches it to the
-# run. It publishes nothing.
+# Runs .ci/run, and for a pull request also `make test` by itself. Every night and for a tag, it runs .ci/run --full.
+# For a tag, it also builds and tests the release and attaches it to the run. It publishes nothing.
 name: CI
 
 on:
@@ -7,6 +7,8 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
 
 permissions:
   contents: read
@@ -70,7 +72,7 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && '--full' || '' }}
       - if: github.ref_type == 'tag'
         run: make release test-release
       - if: github.ref_type == 'tag'

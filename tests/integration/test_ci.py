@@ -10,7 +10,7 @@ from test_tour import ROOT
 # Fails as the variables BROKEN (before any test) and FAILING (in a test) specify. The first counts are part of a test's output.
 STAND_IN = """#!/bin/sh
 name=$(basename "$0" .sh)${1:+ $*}
-[ "$name" != "deps build test toolchain" ] || exit 0
+case $name in "deps build test "*) exit 0 ;; esac
 echo "$name, CI=$CI, BUILD_WERROR=$BUILD_WERROR" >>calls
 [ "$name" != "$BROKEN" ] || { echo "cannot start" >&2; exit "$STATUS"; }
 [ "$name" != "deps optional" ] || exit 0
@@ -27,6 +27,7 @@ echo "$*" >background
 exit 1
 """
 TOOLCHAIN, README, FRAMEWORKS, REST = "newest_toolchain", "fresh_root", "make test-frameworks", "make test-all TEST_ARGS=--rest"
+SAMPLE = "make test-all TEST_ARGS=--sample"
 
 
 @pytest.fixture
@@ -54,15 +55,17 @@ def table(done):
 
 
 @pytest.mark.parametrize("stages, variables, calls, rows, status, counts", [
-    ([], {}, [README, FRAMEWORKS, REST, TOOLCHAIN], ["readme", "frameworks", "rest", "toolchain"], 0, (40, 0, 4)),
-    ([], {"BROKEN": TOOLCHAIN, "STATUS": "1"}, [README, FRAMEWORKS, REST, TOOLCHAIN], ["readme", "frameworks", "rest", "toolchain (failed)"], 1, (30, 1, 3)),
+    ([], {}, [README, SAMPLE], ["readme", "sample"], 0, (20, 0, 2)),
+    ([], {"FAILING": SAMPLE}, [README, SAMPLE], ["readme", "sample (failed)"], 2, (20, 2, 2)),
+    (["--full"], {}, [README, FRAMEWORKS, REST, TOOLCHAIN], ["readme", "frameworks", "rest", "toolchain"], 0, (40, 0, 4)),
+    (["--full"], {"BROKEN": TOOLCHAIN, "STATUS": "1"}, [README, FRAMEWORKS, REST, TOOLCHAIN], ["readme", "frameworks", "rest", "toolchain (failed)"], 1, (30, 1, 3)),
     (["frameworks"], {}, [FRAMEWORKS], ["frameworks"], 0, (10, 0, 1)),
     (["rest", "readme"], {}, [REST, README], ["rest", "readme"], 0, (20, 0, 2)),
-    ([], {"FAILING": FRAMEWORKS}, [README, FRAMEWORKS], ["readme", "frameworks (failed)"], 2, (20, 2, 2)),
-    ([], {"BROKEN": FRAMEWORKS, "STATUS": "2"}, [README, FRAMEWORKS], ["readme", "frameworks (failed)"], 2, (10, 1, 1)),
-    ([], {"BROKEN": README, "STATUS": "5"}, [README], ["readme (failed)"], 1, (0, 1, 0)),
+    (["--full"], {"FAILING": FRAMEWORKS}, [README, FRAMEWORKS], ["readme", "frameworks (failed)"], 2, (20, 2, 2)),
+    (["--full"], {"BROKEN": FRAMEWORKS, "STATUS": "2"}, [README, FRAMEWORKS], ["readme", "frameworks (failed)"], 2, (10, 1, 1)),
+    (["--full"], {"BROKEN": README, "STATUS": "5"}, [README], ["readme (failed)"], 1, (0, 1, 0)),
     (["readme"], {"BROKEN": README, "STATUS": "77"}, [README, "deps optional", "make test"], ["readme"], 0, (10, 0, 1)),
-    ([], {"BROKEN": README, "STATUS": "77", "FAILING": "make test"}, [README, "deps optional", "make test"], ["readme (failed)"], 2, (10, 2, 1)),
+    (["--full"], {"BROKEN": README, "STATUS": "77", "FAILING": "make test"}, [README, "deps optional", "make test"], ["readme (failed)"], 2, (10, 2, 1)),
 ])
 def test_stages_run_until_one_fails(ci, stages, variables, calls, rows, status, counts):
     done, called = ci(*stages, **variables)
@@ -71,8 +74,8 @@ def test_stages_run_until_one_fails(ci, stages, variables, calls, rows, status, 
     assert done.stdout.endswith("\n{} passed, {} failed, {} skipped\n".format(*counts))
 
 
-@pytest.mark.parametrize("stages, expected", [([], True), (["readme", "toolchain"], False)])
-def test_only_a_full_run_compiles_in_the_background(ci, tmp_path, stages, expected):
+@pytest.mark.parametrize("stages, expected", [(["--full"], True), (["readme", "toolchain"], False)])
+def test_named_stages_do_not_compile_in_the_background(ci, tmp_path, stages, expected):
     assert ci(*stages)[0].returncode == 0
     assert (tmp_path / "background").exists() == expected
 
@@ -87,4 +90,4 @@ def test_the_table_has_the_passes_of_each_stage(ci):
 @pytest.mark.parametrize("name", ["unknown", "", "readme frameworks", "--help"])
 def test_an_unknown_stage_is_rejected_before_any_runs(ci, name):
     done, called = ci("readme", name)
-    assert (called, done.returncode, done.stdout) == ([], 2, f'unknown stage "{name}"; the stages are: readme frameworks rest toolchain\n')
+    assert (called, done.returncode, done.stdout) == ([], 2, f'unknown stage "{name}"; the stages are: readme sample frameworks rest toolchain\n')

@@ -2,6 +2,7 @@
 import importlib
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -65,7 +66,7 @@ def run_main(directory: pathlib.Path, arguments: str, files: dict[str, str], pat
 
 @pytest.mark.parametrize("arguments, passes", [
     ("", {"lint"}), ("--all", {"lint", "release archive"}), ("--rest", {"lint", "release archive"}), ("--only archive -k name", {"release archive"}),
-    ("-k name", set()), ("--only release -k name", set()), ("--all -k name", set())])
+    ("--sample", {"lint"}), ("--sample --build-only", set()), ("-k name", set()), ("--only release -k name", set()), ("--all -k name", set())])
 def test_the_archive_and_lint_run_only_in_a_whole_run_or_on_request(tmp_path: pathlib.Path, arguments: str, passes: set[str]) -> None:
     titles = {line.partition(":")[0] for line in run_main(tmp_path, arguments, {}, ONLY_PASSES).splitlines()}
     assert titles & {"lint", "release archive"} == passes
@@ -77,6 +78,60 @@ def test_a_pattern_imports_other_test_files_only_once(tmp_path: pathlib.Path, pa
         "tests/test_a.py": "import pytest\ndef test_wanted(): pass\n@pytest.mark.serial\ndef test_also_wanted(): pass\n",
         "tests/test_b.py": "import os\nos.mkdir('imported')\ndef test_other(): assert False\n"})
     assert output.splitlines()[-1].startswith(summary), output
+
+
+def test_a_hung_test_ends_its_pass(tmp_path: pathlib.Path) -> None:
+    """A replacement worker would wait forever only if the hung one had finished other tests."""
+    source = "import time, pytest\n@pytest.mark.parametrize('n', range(20))\ndef test_it(n): time.sleep(1000 * (n == 10))\n"
+    output = run_main(tmp_path, "", {"tests/test_a.py": source}, "test.JOBS_MAX = 1\ntest.os.environ['EA_TEST_HANGS_S'] = '5'\n")
+    assert "crashed while running 'test_a.py::test_it[10]'" in output and output.endswith("\n10 passed, 1 failed, 0 skipped\n"), output
+
+
+WAITS_FOR_PROGRESS = """
+import os, time
+def test_first(): pass
+def test_second():
+    while not os.path.exists("tools/shown"):
+        time.sleep(0.05)
+"""
+NOTES_PROGRESS = """
+def report(text, end="\\n"):
+    test.report(text, end)
+    if "1/2" in text:
+        open("shown", "w").close()
+test.progress.report, test.progress.LOG_INTERVAL_S, test.JOBS_MAX = report, 0.1, 2
+"""
+
+
+@pytest.mark.parametrize("terminal", [False, True])
+def test_progress_shows_the_pass_and_its_count(tmp_path: pathlib.Path, terminal: bool) -> None:
+    output = run_main(tmp_path, "", {"tests/test_a.py": WAITS_FOR_PROGRESS}, f"{NOTES_PROGRESS}test.sys.stdout.isatty = lambda: {terminal}\n")
+    output = output.replace("\n\033[K", "<erase>")  # text mode has translated the carriage return
+    assert re.search(r"\[\d+ s\] release, parallel: 1/2 Python tests" + ("<erase>" if terminal else "\n"), output), output
+    assert ("<erase>" in output) == terminal and output.removesuffix("<erase>").endswith("\n2 passed, 0 failed, 0 skipped\n")
+
+
+SAMPLED = """
+import pytest
+from harness import previous
+def test_quick(): pass
+@pytest.mark.parametrize("language", ["python", "go", "java"])
+def test_library(language): pass
+@pytest.mark.thorough
+@pytest.mark.parametrize("language", ["go"])
+def test_thorough(language): pass
+@pytest.mark.thorough
+@pytest.mark.parametrize("release", [previous.BUILD_4, previous.RELEASE_0_2, [*previous.PROGRAMS][-1]], ids=["oldest", "other", "newest"])
+def test_release(release): pass
+"""
+
+
+def test_the_sample_has_porcupine_two_releases_and_the_languages_that_a_new_root_lacks(tmp_path: pathlib.Path) -> None:
+    files = {"tests/test_a.py": SAMPLED, "tests/chaos/test_linearizability.py": "def test_porcupine(): pass\n", "tests/chaos/test_b.py": "def test_chaos(): pass\n"}
+    output = run_main(tmp_path, "--sample", files, f"test.JOBS_MAX = 1\ntest.os.environ['PYTHONPATH'] = {str(TESTS / 'integration')!r}\n")
+    ran = [name for file in tmp_path.glob("build*/*.xml") for name in re.findall(r' name="test_(.*?)"', file.read_text())]
+    assert sorted(ran) == ["library[go]", "library[java]", "porcupine", "release[newest]", "release[oldest]"]
+    assert set(re.findall(r"^(.*): \d+ passed", output, re.M)) == {"release, parallel", "release, chaos", "asan, C tests", "libraries", "lint"}
 
 
 MARKED = """

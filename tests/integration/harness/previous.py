@@ -1,7 +1,7 @@
 """Programs and files of earlier releases, for compatibility tests.
 
-`python3 -m harness.previous` builds all of them ahead of the tests. EA_TEST_PREVIOUS names a directory that already has them,
-and is then used for every release.
+`python3 -m harness.previous` builds all of them ahead of the tests, or with --sample the oldest and the newest.
+EA_TEST_PREVIOUS names a directory that already has them, and is then used for every release.
 """
 import fcntl
 import os
@@ -9,6 +9,7 @@ import pathlib
 import shlex
 import shutil
 import subprocess
+import sys
 
 import pytest
 
@@ -16,6 +17,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 COMMITS = dict(line.split() for line in (ROOT / "tests/builds.txt").read_text().splitlines() if not line.startswith("#"))
 BUILD_1, BUILD_2, BUILD_3, BUILD_4 = (COMMITS[name] for name in ("1", "2", "3", "4"))
 RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7 = (COMMITS[name] for name in ("0.2", "0.3", "0.4", "0.5", "0.6", "0.7"))
+SAMPLE = [BUILD_4, list(COMMITS.values())[-1]]  # the last build of the oldest release, and the newest release
 BUILD_S = 900
 PROGRAMS = {BUILD_2: ["election-agent"], BUILD_3: ["election-agent", "electctl", "elector"], BUILD_4: ["election-agent", "electctl"],
             RELEASE_0_2: ["election-agent", "electctl"], RELEASE_0_3: ["election-agent", "electctl"], RELEASE_0_4: ["election-agent", "electctl"],
@@ -83,6 +85,6 @@ def previous_agent():
 
 
 if __name__ == "__main__":
-    for release, names in PROGRAMS.items():
-        for name in names:
+    for release in SAMPLE if "--sample" in sys.argv else PROGRAMS:
+        for name in PROGRAMS[release]:
             released(name, release)
