@@ -85,6 +85,8 @@ BUILDS: dict[str, dict[str, Any]] = {
         "options": ["-Doptimization=0", "-Ddebug=false", "-Db_coverage=true", f"-Dc_args=-D_GNU_SOURCE -include '{ROOT}/tools/coverage.h'"],
     },
 }
+# Takes the place of the release build with --sample, because it compiles several times as fast. `make test` covers the optimized code.
+SAMPLE_BUILD = {"dir": "build-sample", "cc": "cc", "options": ["-Doptimization=0", "-Ddebug=false"], "targets": "installed tests/conformance/server_clock.so"}
 
 # C tests that start another program, by the beginning of their names. tests/conftest.py skips the Python tests that lack one.
 C_TEST_PROGRAMS = {"conformance-redis": "redis-server", "conformance-postgres": "postgres", "unit-kube-tls": "openssl"}
@@ -121,7 +123,7 @@ def c_tests(name: str, suites: set[str], pattern: str | None = None) -> dict[str
 
 def build(name: str, priority: Sequence[str]) -> bool:
     spec = BUILDS[name]
-    command, env = [*priority, "tools/build.sh", spec["dir"], *spec["options"]], {**os.environ, "CC": spec["cc"]}
+    command, env = [*priority, "tools/build.sh", spec["dir"], *spec["options"]], {**os.environ, "CC": spec["cc"], "BUILD_TARGETS": spec.get("targets", "")}
     result = None
     if "programs" in spec:
         result = run(command, {**env, "BUILD_TARGETS": "build.ninja"}, IDLE_SILENCE_S)
@@ -327,6 +329,8 @@ def main() -> int:
     names = [name for name in BUILDS if name in wanted]
     quick = not (options.all or options.rest or options.sample) and options.only in (None, ["coverage"])
     handle_signals()
+    if options.sample:
+        BUILDS["release"] = SAMPLE_BUILD
     if options.build_only:
         return 0 if all(build(name, []) for name in names) else 1
     if options.frameworks:

@@ -57,7 +57,7 @@ ONLY_PASSES = "test.test_build = test.run_pytest = lambda *_, **__: test.Counts(
 def run_main(directory: pathlib.Path, arguments: str, files: dict[str, str], patches: str = "") -> str:
     shutil.copytree(TESTS.parent / "tools", directory / "tools")
     support = {f"tests/{name}": (TESTS / name).read_text() for name in ("conftest.py", "prerequisites.py", "pytest.ini")}
-    for name, text in {**support, **files, **{f"{build}/unbuilt.txt": "" for build in ("build", "build-asan", "build-tsan")}}.items():
+    for name, text in {**support, **files, **{f"{build}/unbuilt.txt": "" for build in ("build", "build-sample", "build-asan", "build-tsan")}}.items():
         (directory / name).parent.mkdir(exist_ok=True)
         (directory / name).write_text(text)
     return subprocess.check_output([sys.executable, "-c", f"{WITHOUT_BUILDS}{patches}test.main()", *arguments.split()], cwd=directory / "tools",
