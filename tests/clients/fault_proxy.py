@@ -38,7 +38,7 @@ def violations(requests):
             yield f"the fencing token matches any lease: {request}"
         if method == "POST" and not unique and not (body["exclusive"] and body["wait"] > 0):
             yield f"a campaign can return the lease of another process with this name: {request}"
-        if method == "POST" and (path, name) in released:
+        if method == "POST" and (path, name) in released and not abandoned:
             yield f"a delayed resignation can end the lease of this campaign: {request}"
         if method == "DELETE" and not unique and "token" not in body:
             yield f"a resignation can end the lease of another process with this name: {request}"
@@ -47,7 +47,7 @@ def violations(requests):
             yield f"the campaign reuses a withdrawn ID: {request}"
         if method == "DELETE" and "withdraw" in body:
             released.add((path, body["withdraw"]))
-        if method == "DELETE" and unique and "token" in body:
+        if method == "DELETE" and unique:
             released.add((path, name))
 
 
