@@ -99,8 +99,9 @@ def _await_on_loop(bridge: _Bridge, awaitable: Awaitable[object], lease: Lease) 
     call = bridge.run(lambda: _Call(wait, lease))
     if inspect.iscoroutine(awaitable):
         awaitable.close()  # it never started if the lease was canceled first
-    if call.task.cancelled():
+    if call.task.cancelled() or call.interrupted:
         lease.cancel()  # also if the loop is shutting down, so that the run counts as aborted
+    if call.task.cancelled():
         return True
     call.task.result()
     return call.interrupted or not call.started
