@@ -5,9 +5,10 @@ import { checkText } from './limits.js'
 import { Monitor } from './monitor.js'
 import type { Config } from './options.js'
 import type { Reply } from './reply.js'
-import { retryDelayMs, sleep, startStopwatch } from './timing.js'
+import { retryDelayMs, sleep, startStopwatch, TICK_MS } from './timing.js'
 
 const TIMEOUT_MS = 5000
+const ABANDONED = 'checkpoint call abandoned: no response, and the work must stop'
 
 type Method = 'GET' | 'PUT'
 
@@ -17,12 +18,14 @@ export type Holder = Pick<Lease, 'fencingToken' | 'remaining'>
  * Returns the election's checkpoint, as seen by the holder of one lease.
  *
  * @param from Supplies the current bearer token and the endpoint that works.
+ * @param limit Called at the start of each call, which it can abort.
  */
 export function checkpointOf(
   config: Config,
   from: Client,
   leader: string,
   lease: Holder,
+  limit?: (call: AbortController) => unknown,
 ): CheckpointStore {
   const path = `${config.path.replace('/election/', '/elections/')}/checkpoint`
   const untilGraceMs = () => lease.remaining() - config.graceMs
@@ -33,10 +36,12 @@ export function checkpointOf(
     const client = new Client({ ...config, path }, 'lease', from)
     const failures = new Monitor(config)
     const elapsed = startStopwatch()
+    const ended = new AbortController()
+    limit?.(ended)
     try {
       for (let isRetry = false; ; isRetry = true) {
         try {
-          const reply = await tryEachEndpoint(client, method, body)
+          const reply = await tryEachEndpoint(client, method, ended.signal, body)
           failures.recovered()
           return reply
         } catch (error) {
@@ -50,6 +55,7 @@ export function checkpointOf(
         }
       }
     } finally {
+      ended.abort()
       client.close()
     }
   }
@@ -63,17 +69,36 @@ export function checkpointOf(
   }
 }
 
+/** Aborts a checkpoint call that begins now, early enough to leave the work time to stop. */
+export async function limitCall(call: AbortController, lease: Lease, graceMs: number) {
+  const elapsed = startStopwatch()
+  const reserveMs = Math.min(graceMs, lease.remaining() / 2)
+  const leftMs = () => {
+    const remaining = lease.remaining()
+    if (remaining > 0) return remaining - reserveMs
+    // A drain keeps a rejected lease in the store.
+    return (lease.isRevoked() ? TIMEOUT_MS : TICK_MS) - elapsed()
+  }
+  while (await sleep(Math.min(leftMs(), TICK_MS), call.signal)) {
+    if (leftMs() <= 0) call.abort()
+  }
+}
+
 /**
  * Resolves to undefined if there is no checkpoint, or if the lease has ended. If all endpoints
  * fail, it throws a rejection in preference to an outage.
  */
-async function tryEachEndpoint(client: Client, method: Method, body?: object) {
+async function tryEachEndpoint(client: Client, method: Method, signal: AbortSignal, body?: object) {
   let failure: unknown
   for (let failures = 0; failures < client.targets; failures++) {
     try {
-      return await client.call({ method, body, timeoutMs: TIMEOUT_MS })
+      return await client.call({ method, body, timeoutMs: TIMEOUT_MS, signal })
     } catch (error) {
       if (error instanceof NotLeaderError) return undefined
+      if (signal.aborted) {
+        failure ??= new UnavailableError(ABANDONED)
+        break
+      }
       if (!isRejection(failure)) failure = error
     }
   }

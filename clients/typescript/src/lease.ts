@@ -192,6 +192,11 @@ export class Lease {
   }
 
   /** @internal */
+  isRevoked(): boolean {
+    return this.#validityMs === 0
+  }
+
+  /** @internal */
   async canceled(): Promise<CancelReason> {
     while (this.isValid()) {
       await sleepAcrossSuspend(() => this.remaining() - this.#graceMs, this.#changed.signal)

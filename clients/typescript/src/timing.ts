@@ -2,7 +2,7 @@ import os from 'node:os'
 import timers from 'node:timers/promises'
 
 // Timers stop during suspend, so the clocks are read at least this often.
-const TICK_MS = 250
+export const TICK_MS = 250
 export const MIN_BACKOFF_MS = 100
 /** A lease must not expire in a backoff after the store has recovered. */
 export const MAX_RENEWAL_BACKOFF_MS = 800
