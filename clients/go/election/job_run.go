@@ -185,9 +185,9 @@ func (r *jobRun) tryStoreResult() (record, bool, error) {
 	if r.job.isHeld() {
 		return r.store(r.outcome, r.endedAt)
 	}
-	if !r.replaced {
-		if obsolete, err := r.isObsolete(); obsolete || err != nil {
-			return record{}, false, err
+	if !r.replaced { // a drain may have kept the lease
+		if stored, ok, err := r.store(r.outcome, r.endedAt); !errors.Is(err, ErrLost) {
+			return stored, ok, err
 		}
 	}
 	return record{}, false, errNotReclaimed
@@ -211,7 +211,7 @@ func (r *jobRun) store(o outcome, endedAt millis) (stored record, ok bool, err e
 			return stored, false, err
 		}
 	}
-	if stored, ok = j.plan.finish(r.started, stored, o, j.lease.leader, endedAt); ok {
+	if stored, ok = j.plan.finish(r.started, stored, o, j.lastLease().leader, endedAt); ok {
 		err = j.writeRecord(stored, noRetries)
 	}
 	return stored, ok, err

@@ -15,7 +15,7 @@ type jobSession struct {
 	*session
 	lease      *Lease      // nil unless a campaign has been won
 	leadership *leadership // nil unless the lease is being renewed
-	expired    fields      // resigns an earlier lease, which the store may still have
+	previous   *Lease      // has ended, but the store may still have it; nil while there is a lease
 	unanswered bool        // the last campaign of reclaim has failed
 }
 
@@ -35,7 +35,7 @@ func (s *jobSession) acquire(ctx, stop context.Context) error {
 }
 
 func (s *jobSession) hold(ctx, stop context.Context, token int64) (err error) {
-	s.lease, s.expired = s.newLease(ctx, token), nil
+	s.lease, s.previous = s.newLease(ctx, token), nil
 	// A grant has no usable deadline, because it may have been delayed.
 	if err = s.renew(stop, s.lease); err == nil && s.lease.IsValid() {
 		s.leadership = beginLeadership(s.session, s.lease)
@@ -43,24 +43,46 @@ func (s *jobSession) hold(ctx, stop context.Context, token int64) (err error) {
 	return err
 }
 
-// reclaim tries to replace a lease that has ended. It resigns the old lease only after a lost
-// campaign, so that a resignation that keeps failing cannot delay the campaigns.
+// reclaim tries to replace a lease that has ended. It does not resign that lease, because a drain
+// would take that for the end of the run.
 func (s *jobSession) reclaim() error {
 	if s.isHeld() {
 		return nil
 	}
-	if token := s.endLease(); token != 0 {
-		s.expired, s.past, s.name = fields{"leader": s.name, "token": token}, token, ""
+	if old := s.endLease(); old != nil {
+		s.previous, s.past, s.name = old, old.token, ""
 		s.beginCampaign()
 	}
-	if err := s.campaignAgain(); err != nil || s.expired == nil {
-		return err
+	err := s.campaignAgain()
+	if err == nil && s.previous != nil {
+		err = s.resume()
 	}
-	if err := s.release(s.expired); err != nil && !errors.Is(err, ErrLost) {
-		return err
+	if s.isHeld() {
+		s.opts.Logger.Info("lease taken back")
 	}
-	s.expired = nil
-	return s.campaignAgain()
+	return err
+}
+
+// resume continues under the previous lease, if the store still has it and no drain rejects it.
+func (s *jobSession) resume() error {
+	ctx, previous, campaignName := context.Background(), s.previous, s.name
+	s.name = previous.leader
+	err := s.hold(ctx, ctx, previous.token)
+	if err != nil {
+		s.previous, s.name = s.endLease(), campaignName
+	}
+	if errors.Is(err, ErrLost) {
+		return nil
+	}
+	return err
+}
+
+// lastLease may have ended.
+func (s *jobSession) lastLease() *Lease {
+	if s.lease != nil {
+		return s.lease
+	}
+	return s.previous
 }
 
 // campaignAgain also recovers a lease that a lost response has granted.
@@ -74,31 +96,30 @@ func (s *jobSession) campaignAgain() error {
 		return s.campaignAgain()
 	}
 	if token != 0 {
-		if err = s.hold(ctx, ctx, token); s.isHeld() {
-			s.opts.Logger.Info("lease taken back")
-		}
+		return s.hold(ctx, ctx, token)
 	}
 	return err
 }
 
 func (s *jobSession) giveUp(stop context.Context) {
-	if token := s.endLease(); token != 0 {
-		s.resign(stop, token, func() {})
+	if last := s.lastLease(); last != nil {
+		s.endLease()
+		s.previous, s.name = nil, last.leader
+		s.resign(stop, last.token, func() {})
 		s.name = "" // the next lease gets a new one
 	}
 }
 
-// endLease stops renewing, and returns the fencing token, or 0 without a lease.
-func (s *jobSession) endLease() (token int64) {
+// endLease stops renewing, and returns the lease, if there is one.
+func (s *jobSession) endLease() (ended *Lease) {
 	if s.leadership != nil {
 		s.leadership.end()
 	}
 	if s.lease != nil {
 		s.lease.revoke(ErrClosed)
-		token = s.lease.token
 	}
-	s.lease, s.leadership = nil, nil
-	return token
+	ended, s.lease, s.leadership = s.lease, nil, nil
+	return ended
 }
 
 // readRecord needs no lease. It returns the zero record if there is none.
@@ -113,7 +134,7 @@ func (s *jobSession) readRecord(ctx context.Context, left func() time.Duration) 
 	return parseRecord(r.Value)
 }
 
-// writeRecord needs the lease, which may be canceled.
+// writeRecord uses the last lease, which a drain may have kept.
 func (s *jobSession) writeRecord(r record, left func() time.Duration) error {
-	return s.lease.putCheckpoint(context.Background(), r.format(), left)
+	return s.lastLease().putCheckpoint(context.Background(), r.format(), left)
 }

@@ -5,7 +5,7 @@ import { call, describeError, type Ending, type Task } from './job-call.js'
 import type { Outcome, Plan, Running } from './job-plan.js'
 import { formatTime, type JobRecord, RecordError } from './job-record.js'
 import type { JobSession } from './job-session.js'
-import type { Lease } from './lease.js'
+import { type Lease, LeaseCanceledError } from './lease.js'
 import type { Monitor } from './monitor.js'
 import type { Config } from './options.js'
 import {
@@ -17,6 +17,8 @@ import {
   startStopwatch,
   type Stopwatch,
 } from './timing.js'
+
+const NOT_RECLAIMED = 'the lease has ended, and could not be taken back'
 
 const retryDelayMs = (sinceLastTry: Stopwatch) =>
   between(MAX_RENEWAL_BACKOFF_MS / 2, MAX_RENEWAL_BACKOFF_MS) - sinceLastTry()
@@ -132,13 +134,14 @@ export class Run {
       try {
         if (this.#isReplaced && (await isObsolete())) return undefined
         const isHeld = session.isHeld() || (await session.reclaim())
-        if (isHeld) return await this.#store(outcome, endedAt)
-        if (!this.#isReplaced && (await isObsolete())) return undefined
-        failure = new ElectionError('the lease has ended, and could not be taken back')
+        // A drain keeps a rejected lease in the store, which then accepts the write.
+        if (isHeld || !this.#isReplaced) return await this.#store(outcome, endedAt)
+        failure = new ElectionError(NOT_RECLAIMED)
       } catch (error) {
-        failure = error
+        const isLost = error instanceof LeaseCanceledError
+        failure = isLost ? new ElectionError(NOT_RECLAIMED) : error
         if (error instanceof ConfigError || error instanceof RecordError) break
-        monitor.requestFailed(error)
+        if (!isLost) monitor.requestFailed(error)
       }
       cleanUp() // the application's connections must not wait for the store
       await sleep(retryDelayMs(began))

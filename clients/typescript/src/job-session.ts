@@ -1,7 +1,6 @@
 // The requests for one job's lease and record.
 import { checkpointOf } from './checkpoint.js'
 import type { Client } from './client.js'
-import { NotLeaderError } from './errors.js'
 import type { Running } from './job-plan.js'
 import { formatRecord, type JobRecord, parseRecord } from './job-record.js'
 import { type Backup, type Lease, LeaseCanceledError } from './lease.js'
@@ -14,7 +13,7 @@ import { Session } from './session.js'
 export class JobSession {
   readonly #session: Session
   #held?: { lease: Lease; done: AbortController; renewals?: Promise<void> }
-  #expired?: object // resigns a lease that the store may still have
+  #previous?: { leader: string; lease: Lease } // has ended, but the store may still have it
   #backup?: Backup
   #run?: Running // for which the lease is protected
   #untilTimeout?: () => number
@@ -32,7 +31,7 @@ export class JobSession {
   }
 
   get candidate(): string {
-    return this.#session.name
+    return this.#previous?.leader ?? this.#session.name
   }
 
   /** The latest grant, until it is released. */
@@ -48,7 +47,7 @@ export class JobSession {
   /** Campaigns once. Call `release` afterward, whatever the result. */
   async acquire(): Promise<Lease | undefined> {
     const lease = await this.#session.campaignOnce()
-    return lease && (await this.#hold(lease, this.closed)) ? lease : undefined
+    return lease && this.#hold(lease, this.closed)
   }
 
   /** Keeps the job from other processes until `release`, even while the event loop is blocked. */
@@ -72,38 +71,31 @@ export class JobSession {
   }
 
   /**
-   * Replaces a lease that has ended, and resolves to whether that succeeded. The old lease is
-   * resigned only after a lost campaign, so that a failing resignation cannot delay the campaigns.
+   * Replaces a lease that has ended, and resolves to whether that succeeded. The old lease is not
+   * resigned, because a drain would take that for the end of the run.
    */
   async reclaim(): Promise<boolean> {
     const wasConfirmed = this.#held?.renewals !== undefined
     const old = await this.#stopRenewing()
+    if (old) this.#previous = { leader: this.#session.name, lease: old }
     // A busy event loop can delay every confirmation, while the thread keeps renewing that grant.
-    if (old && wasConfirmed) this.#expired = this.#session.retire(old)
+    if (old && wasConfirmed) this.#session.retire(old)
     const isPending = old && !wasConfirmed && (await old.canceled()) !== 'lost'
     const token = this.#backup?.takeGrant?.() || (isPending ? old.fencingToken : 0)
-    let lease = token ? this.#session.newLease(token) : await this.#session.campaignAgain()
-    if (!lease && this.#expired) {
-      const timeoutMs = this.config.resignTimeoutMs
-      try {
-        await this.client.call({ method: 'DELETE', body: this.#expired, timeoutMs })
-      } catch (error) {
-        if (!(error instanceof NotLeaderError)) throw error
-      }
-      this.#expired = undefined
-      lease = await this.#session.campaignAgain()
-    }
-    if (!lease || !(await this.#hold(lease))) return false
+    const grant = token ? this.#session.newLease(token) : await this.#session.campaignAgain()
+    const lease = await (grant ? this.#hold(grant) : this.#resume())
+    if (!lease) return false
     this.protect(lease)
     this.config.log('info', 'lease taken back')
     return true
   }
 
   async release(): Promise<void> {
-    const lease = await this.#stopRenewing()
+    const leader = this.candidate
+    const lease = (await this.#stopRenewing()) ?? this.#previous?.lease
     this.#backup?.stop?.()
-    this.#backup = undefined
-    if (lease) await this.#session.resign(lease, 0)
+    this.#backup = this.#previous = undefined
+    if (lease) await this.#session.resign(lease, 0, false, leader)
   }
 
   /** Needs no lease. Retries for as long as `remaining` returns more than 0. */
@@ -113,9 +105,9 @@ export class JobSession {
     return text === undefined ? undefined : parseRecord(text)
   }
 
-  /** Needs the lease, which may be canceled. Retries as `readRecord` does. */
+  /** Uses the last lease, which a drain may have kept. Retries as `readRecord` does. */
   async writeRecord(record: JobRecord, remaining = () => 0): Promise<void> {
-    const { lease } = this
+    const lease = this.lease ?? this.#previous?.lease
     const checkpoint = lease && this.#checkpoint(lease.fencingToken, remaining)
     if (await checkpoint?.write(formatRecord(record))) return
     lease?.revoke('lost')
@@ -127,14 +119,25 @@ export class JobSession {
     return checkpointOf(config, this.client, this.candidate, { fencingToken, remaining })
   }
 
-  async #hold(lease: Lease, stop = new AbortController().signal): Promise<boolean> {
+  async #hold(lease: Lease, stop = new AbortController().signal): Promise<Lease | undefined> {
     const done = new AbortController()
     this.#held = { lease, done }
-    this.#expired = undefined
+    this.#previous = undefined
     const confirmed = await this.#session.confirm(lease, stop)
     if (confirmed) this.#held.renewals = this.#session.keepRenewing(lease, done.signal)
     else lease.revoke('closed')
-    return confirmed
+    return confirmed ? lease : undefined
+  }
+
+  /** Continues under the old lease, if the store still has it and no drain rejects it. */
+  async #resume(): Promise<Lease | undefined> {
+    const old = this.#previous
+    const lease = old && (await this.#session.resume(old.leader, old.lease.fencingToken))
+    if (!lease) return undefined
+    const done = new AbortController()
+    this.#held = { lease, done, renewals: this.#session.keepRenewing(lease, done.signal) }
+    this.#previous = undefined
+    return lease
   }
 
   async #stopRenewing(): Promise<Lease | undefined> {

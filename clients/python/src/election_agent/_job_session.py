@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable
-from contextlib import suppress
 
 from ._checkpoint import Checkpoint
 from ._config import Config
@@ -39,12 +38,12 @@ class JobSession(Session):
         self.may_renew = may_renew
         self.leadership: Leadership | None = None
         self._on_outage = on_outage
-        self._expired: dict[str, object] | None = None  # a lease that the store may still have
+        self._previous: tuple[str, int] | None = None  # a lease that the store may still have
         self._unanswered = False  # the last campaign of reclaim() has failed
 
     @property
     def candidate(self) -> str:
-        return self._name
+        return self._previous[0] if self._previous else self._name
 
     def remaining(self) -> float:
         """Return the seconds for which the lease is still held, even if it is canceled."""
@@ -57,7 +56,7 @@ class JobSession(Session):
     def _hold(self, token: int | None, stop: Flag) -> RenewableLease | None:
         if not token:
             return None
-        self._expired = None
+        self._previous = None
         self.leadership = held = Leadership(
             token, self._config, self, self.may_renew, logging.DEBUG
         )
@@ -69,20 +68,30 @@ class JobSession(Session):
     def reclaim(self) -> bool:
         """Replace a lease that has ended, and return whether that succeeded.
 
-        The old lease is resigned only after a lost campaign, so that a resignation that keeps
-        failing cannot delay the campaigns.
+        The old lease is not resigned, because a drain would take that for the end of the run.
         """
         if token := self._end_leadership():
-            self._expired = self._retire(token)
+            self._previous = (self._name, token)
+            self._retire(token)
             self._begin_campaign()
-        if self._campaign_again():
-            return True
-        if not self._expired:
+        if is_held := self._campaign_again() or self._resume():
+            self._config.log.write(logging.INFO, "lease taken back")
+        return is_held
+
+    def _resume(self) -> bool:
+        """Continue under the old lease, if the store still has it and no drain rejects it."""
+        if not self._previous:
             return False
-        with suppress(NotLeaderError):
-            self._client.call("DELETE", self._expired, self._config.resign_timeout)
-        self._expired = None
-        return self._campaign_again()
+        campaign_name = self._name
+        self._name, token = self._previous
+        try:
+            self.renew(self.new_lease(token), Flag())
+            return self._hold(token, Flag()) is not None
+        except NotLeaderError:
+            return False
+        finally:
+            if self._previous:
+                self._name = campaign_name
 
     def _campaign_again(self) -> bool:
         """Repeat the campaign, which also recovers a lease that a lost response has granted."""
@@ -93,12 +102,13 @@ class JobSession(Session):
             self._withdraw()  # an exclusive campaign takes that lease for another process's
             self._begin_campaign()
             return self._campaign_again()
-        if lease := self._hold(token, Flag()):
-            self._config.log.write(logging.INFO, "lease taken back")
-        return lease is not None
+        return self._hold(token, Flag()) is not None
 
     def release(self, stop: Flag) -> None:
-        if token := self._end_leadership():
+        token = self._end_leadership()
+        if self._previous:
+            (self._name, token), self._previous = self._previous, None
+        if token:
             self.resign(token, stop)
             self._begin_campaign()  # for reclaim()
 
@@ -109,14 +119,16 @@ class JobSession(Session):
         return None if text is None else parse_record(text)
 
     def write_record(self, record: Record, left: Callable[[], float] = lambda: 0) -> None:
-        """Needs the lease, which may be canceled. Retries as read_record() does."""
-        assert self.leadership
-        lease = self.leadership.lease
-        checkpoint = Checkpoint(self._client, self._config, self._name, lease.fencing_token)
+        """Uses the last lease, which a drain may have kept. Retries as read_record() does."""
+        held = self.leadership
+        holder = (self._name, held.lease.fencing_token) if held else self._previous
+        assert holder
+        checkpoint = Checkpoint(self._client, self._config, *holder)
         try:
             checkpoint.write(format_record(record), left, Flag())
         except LeaseLostError:
-            lease.revoke(CancelReason.LOST)
+            if held:
+                held.lease.revoke(CancelReason.LOST)
             raise
 
     def checked(self) -> None:
