@@ -38,7 +38,7 @@ type membership struct {
 // sessionFor returns a session with the member's name, in the election of a shard or a slot.
 func (m *membership) sessionFor(election string) *session {
 	opts := m.group.opts
-	opts.Name, opts.Logger = m.name, m.group.logger.With("election", opts.Kind+"/"+election)
+	opts.Name, opts.Logger = m.name, electionLogger(m.group.logger, opts.Kind, election)
 	client := m.group.clientFor(m.client, "election", election)
 	return &session{opts: &opts, client: client, health: m.health, failures: failureLog{opts: &opts}}
 }

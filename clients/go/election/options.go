@@ -77,7 +77,7 @@ func (o *Options) resolve(election string) (err error) {
 	setDefault(&o.Term, 15*time.Second)
 	setDefault(&o.Grace, o.Term/6)
 	setDefault(&o.Logger, slog.Default())
-	o.Logger = o.Logger.With("election", o.Kind+"/"+election)
+	o.Logger = electionLogger(o.Logger, o.Kind, election)
 	priority := 1
 	if o.Priority != nil {
 		priority = *o.Priority
