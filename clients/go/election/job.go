@@ -30,6 +30,7 @@ type job struct {
 	stale                bool // likewise; a command may have changed the record
 	checkedAt, nextCheck millis
 	unregistered         stopwatch // since a campaign to register the job was lost
+	hadRecord            bool      // a missing record was then lost by the store
 	reported             string    // the last problem, which is logged only once
 }
 
@@ -59,7 +60,7 @@ func (j *job) check(ctx context.Context) {
 
 // tryCheck, campaignAndAct and act return the time of the next check, or 0 for a pause.
 func (j *job) tryCheck(ctx context.Context) (millis, error) {
-	exists, d, err := j.read()
+	d, err := j.read()
 	mayRun := d.action == actionRun
 	j.freeSlot = func() {}
 	if slots := j.owner.slots; mayRun && slots != nil {
@@ -71,7 +72,7 @@ func (j *job) tryCheck(ctx context.Context) (millis, error) {
 			case <-j.owner.closed.Done():
 				return 0, nil
 			}
-			exists, d, err = j.read() // another process has probably run the job, and a read costs less
+			d, err = j.read() // another process has probably run the job, and a read costs less
 		}
 		j.freeSlot = sync.OnceFunc(func() { <-slots })
 		defer j.freeSlot()
@@ -79,30 +80,30 @@ func (j *job) tryCheck(ctx context.Context) (millis, error) {
 	if err != nil || d.action == actionWait {
 		return d.until, err
 	}
-	return j.campaignAndAct(ctx, exists, mayRun)
+	return j.campaignAndAct(ctx, mayRun)
 }
 
-func (j *job) read() (exists bool, d decision, err error) {
+func (j *job) read() (d decision, err error) {
 	stored, err := j.readRecord(j.owner.closed, noRetries)
 	if err != nil {
-		return false, d, err
+		return d, err
 	}
-	if exists = (stored != record{}); exists {
-		j.unregistered, j.reported = nil, ""
+	if stored != (record{}) {
+		j.hadRecord, j.reported = true, ""
 	}
 	if d = j.plan.decide(stored, j.owner.now()); d.action == actionWait {
 		j.succeeded()
 	}
-	return exists, d, nil
+	return d, nil
 }
 
-func (j *job) campaignAndAct(ctx context.Context, exists, mayRun bool) (millis, error) {
+func (j *job) campaignAndAct(ctx context.Context, mayRun bool) (millis, error) {
 	defer j.giveUp(j.owner.closed)
 	err := j.acquire(ctx, j.owner.closed)
 	if j.isHeld() {
 		return j.act(j.lease, mayRun)
 	}
-	if err == nil && j.lease == nil && !exists {
+	if err == nil && j.lease == nil && !j.hadRecord {
 		if j.unregistered == nil {
 			j.unregistered = j.opts.Clock.start()
 		} else if j.unregistered() >= j.opts.Term {

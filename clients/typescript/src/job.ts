@@ -5,7 +5,7 @@ import type { Client } from './client.js'
 import { ElectionError, messageOf, UnavailableError } from './errors.js'
 import type { Task } from './job-call.js'
 import type { Plan } from './job-plan.js'
-import { type JobRecord, RecordError } from './job-record.js'
+import { RecordError } from './job-record.js'
 import { Run } from './job-run.js'
 import { JobSession } from './job-session.js'
 import type { Slots } from './job-slots.js'
@@ -44,6 +44,7 @@ export class Job {
   #freeSlot?: () => void
   #wait = { since: 0, until: 0 } // from the end of the last check to the next one
   #unregistered?: Stopwatch // since a campaign to register the job was lost
+  #hadRecord = false // a missing record was then lost by the store
   #reported = '' // the last problem, which is logged only once
 
   constructor(
@@ -87,29 +88,29 @@ export class Job {
   /** Resolves to the time of the next check, or to undefined for a pause. */
   async #check(): Promise<number | undefined> {
     const first = await this.#read()
-    if (first.decision.action === 'wait') return first.decision.until
-    if (first.decision.action === 'register') return this.#campaign(first.record, false)
+    if (first.action === 'wait') return first.until
+    if (first.action === 'register') return this.#campaign(false)
     return this.runtime.slots.take(this.runtime.closed, async (waited, free) => {
       this.#freeSlot = free
       // After a wait, another process has probably run the job, and a read costs less.
-      const { record, decision } = waited ? await this.#read() : first
-      return decision.action === 'wait' ? decision.until : this.#campaign(record, true)
+      const decision = waited ? await this.#read() : first
+      return decision.action === 'wait' ? decision.until : this.#campaign(true)
     })
   }
 
   async #read() {
     const record = await this.session.readRecord()
     const decision = this.plan.decide(record, Date.now())
-    if (record) [this.#unregistered, this.#reported] = [undefined, '']
+    if (record) [this.#hadRecord, this.#reported] = [true, '']
     if (decision.action === 'wait') this.monitor.requestSucceeded()
-    return { record, decision }
+    return decision
   }
 
-  async #campaign(record: JobRecord | undefined, mayRun: boolean): Promise<number | undefined> {
+  async #campaign(mayRun: boolean): Promise<number | undefined> {
     try {
       const lease = await this.session.acquire()
       if (lease) return await context.run(lease, () => this.#hold(lease, mayRun))
-      if (record || this.session.lease) return undefined
+      if (this.#hadRecord || this.session.lease) return undefined
       if ((this.#unregistered ??= startStopwatch())() < this.config.termMs) return undefined
       const cause = 'its lease is held but it has no record; another election may have its name'
       throw new RecordError(cause)
