@@ -30,6 +30,7 @@ type decisionCase struct {
 		Result, Error, Message          string
 		Pause                           int64
 		Duration                        int64 `json:"duration_ms"`
+		NeedsMemory                     bool  `json:"needs_memory"`
 	}
 }
 
@@ -83,9 +84,16 @@ func (table decisionTable) check(t *testing.T, c decisionCase) {
 			stored = table.text(step.Record)
 		}
 		now := millis(step.Now.UnixMilli())
-		decide := p.decide
-		if step.Leader {
-			decide = p.decideAsLeader
+		decide := func(r record, now millis) decision {
+			if restarted := newPlan(p.schedule, c.Host, c.Attempts, now).decide(r, now); restarted.action != actionRegister {
+				if differs := restarted.action != p.decide(r, now).action; differs != step.NeedsMemory {
+					t.Fatalf("at %v: a restart changes the decision: %v", step.Now, differs)
+				}
+			}
+			if step.Leader {
+				return p.decideAsLeader(r, now)
+			}
+			return p.decide(r, now)
 		}
 		switch parsed, err := parseRecord(stored); {
 		case step.Error != "" || err != nil:

@@ -51,6 +51,8 @@ type plan struct {
 
 	deferredFor                     millis // the start of the attempt whose takeover is delayed
 	firstDeferredAt, lastDeferredAt millis
+
+	seen attempt // the latest one, in case the record is lost
 }
 
 func newPlan(s *schedule, name string, attempts int, now millis) *plan {
@@ -62,6 +64,9 @@ func (p *plan) decide(stored record, now millis) decision {
 	scheduled := p.latest(now)
 	r := p.registered(stored, scheduled)
 	p.requestedAt = r.requestedAt
+	if !p.hasLostAttempt(r.attempt, now) {
+		p.seen = r.attempt
+	}
 
 	// Only shortly after a scheduled time, so that a process whose own clock is far behind does not
 	// repeat a run each time that it checks.
@@ -100,24 +105,34 @@ func (p *plan) disrupted(t millis) {
 
 // decideAsLeader is like decide, but a runner that may have shared an outage can take its lease back.
 func (p *plan) decideAsLeader(stored record, now millis) decision {
-	d := p.decide(stored, now)
-	if d.action != actionRun || stored.attempt.result != "running" || p.disruptedAt < stored.attempt.startedAt {
+	d, last := p.decide(stored, now), stored.attempt
+	isLost := p.hasLostAttempt(last, now) // which also proves an outage
+	if isLost {
+		last = p.seen
+	}
+	if d.action != actionRun || last.result != "running" || (!isLost && p.disruptedAt < last.startedAt) {
 		return d
 	}
-	if p.takeoverAt == 0 || p.takeoverAt > now+takeoverDelay { // the clock may have been set back
+	// The clock may have been set back.
+	if p.takeoverAt == 0 || p.deferredFor != last.startedAt || p.takeoverAt > now+takeoverDelay {
 		p.takeoverAt = now + takeoverDelay
 	}
 
 	// Another job may stay unavailable, so its failures must not delay a takeover forever.
 	// While this process keeps winning the lease, the runner could have won it too.
-	if gap := now - p.lastDeferredAt; p.deferredFor != stored.attempt.startedAt || gap < 0 || gap > maxDeferralGap {
-		p.deferredFor, p.firstDeferredAt = stored.attempt.startedAt, now
+	if gap := now - p.lastDeferredAt; p.deferredFor != last.startedAt || gap < 0 || gap > maxDeferralGap {
+		p.deferredFor, p.firstDeferredAt = last.startedAt, now
 	}
 	p.lastDeferredAt = now
 	if until := min(p.takeoverAt, p.firstDeferredAt+maxDeferral); now < until {
 		return decision{action: actionWait, until: until}
 	}
 	return d
+}
+
+// hasLostAttempt reports whether the record is older than a running attempt that this process has read.
+func (p *plan) hasLostAttempt(stored attempt, now millis) bool {
+	return p.seen.result == "running" && stored.startedAt < p.seen.startedAt && p.seen.startedAt <= now+maxClockAhead
 }
 
 // finish returns the stored record with the outcome of a run, or false if the outcome is obsolete.
@@ -202,7 +217,8 @@ func (p *plan) startAt(r record, scheduled millis) (millis, bool) {
 	if last.period != scheduled {
 		isRequested := 0 < r.requestedAt && r.requestedAt <= scheduled
 		// A new or rescheduled job does not run on deployment, but a missed run does.
-		return scheduled, isRequested || p.addedAt < scheduled || r.dueAt < p.dueAt(scheduled)
+		wasMissed := (0 < r.nextAt && r.nextAt <= scheduled) || r.dueAt < p.dueAt(scheduled)
+		return scheduled, isRequested || p.addedAt < scheduled || wasMissed
 	}
 	if last.number == 0 { // an operator has requested a retry
 		return scheduled, true

@@ -5,12 +5,16 @@ A time such as "@2 02:00:00" is on that day of March 2025, in UTC.
 With "leader", the decision is made under the lease. "disrupted" reports a failed request.
 "finished" ends the last run with the error in "message", over the run's own record unless the step
 has one. It is null if nothing may be stored. "replaced" is whether the record replaces that run.
+
+Each decision is repeated after a restart, which must not change whether a registered job runs.
+"needs_memory" marks the exceptions, all of which follow a wrong clock.
 """
 
 import json
 import os
 import random
 import re
+from functools import partial
 from typing import Any
 
 import pytest
@@ -41,13 +45,19 @@ def parse(value: Any) -> Any:
 @pytest.mark.parametrize("title", TABLE["cases"])
 def test_decisions(title: str) -> None:
     case: Any = {"schedule": "0 2 * * *", "host": "a", "attempts": 7, **TABLE["cases"][title]}
-    added = milliseconds(case["added"])
-    plan = Plan(Schedule(case["schedule"]), case["host"], case["attempts"], added)
+    start = partial(Plan, Schedule(case["schedule"]), case["host"], case["attempts"])
+    plan = start(milliseconds(case["added"]))
     stored = run = None
     for step in case["steps"]:
         now = milliseconds(step["now"])
         stored = record(step.get("record", stored))
         decide = plan.decide_as_leader if "leader" in step else plan.decide
+        if step.keys() & {"wait", "run", "register"}:
+            current = parse(stored)
+            restarted = start(now).decide(current, now)
+            if not isinstance(restarted, Register):
+                differs = type(restarted) is not type(plan.decide(current, now))
+                assert differs == ("needs_memory" in step), step
         if "disrupted" in step:
             plan.disrupted(now)
         elif "pause" in step:

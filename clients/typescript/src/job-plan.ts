@@ -55,6 +55,7 @@ export class Plan {
   #deferredFor = 0 // the start of the attempt whose takeover is delayed
   #firstDeferredAt = 0
   #lastDeferredAt = 0
+  #seen?: Attempt // the latest one, in case the record is lost
 
   constructor(
     readonly schedule: Schedule,
@@ -70,6 +71,7 @@ export class Plan {
     this.addedAt = Math.min(this.addedAt, now) // the clock may have been set back
     let scheduled = this.latest(now)
     const record = this.#registered(stored ?? EMPTY_RECORD, scheduled)
+    if (!this.#hasLostAttempt(record.attempt, now)) this.#seen = record.attempt
 
     // Only shortly after a scheduled time, so that a process whose own clock is far behind does not
     // repeat a run each time that it checks.
@@ -97,9 +99,11 @@ export class Plan {
   /** Like `decide`, but a runner that may have shared an outage can take its lease back. */
   decideAsLeader(stored: JobRecord | undefined, now: number): Decision {
     const decision = this.decide(stored, now)
-    const last = stored?.attempt
+    const isLost = this.#hasLostAttempt(stored?.attempt, now) // which also proves an outage
+    const last = isLost ? this.#seen : stored?.attempt
     if (decision.action !== 'run' || last?.result !== 'running') return decision
-    if (this.#disruptedAt < last.startedAt) return decision
+    if (!isLost && this.#disruptedAt < last.startedAt) return decision
+    if (this.#deferredFor !== last.startedAt) this.#takeoverAt = Infinity
     this.#takeoverAt = Math.min(this.#takeoverAt, now + TAKEOVER_DELAY)
 
     // Another job may stay unavailable, so its failures must not delay a takeover forever.
@@ -184,11 +188,18 @@ export class Plan {
     return { ...record, ...NO_RETRY, schedule, dueAt, runner: RUNNER, nextAt: this.next(scheduled) }
   }
 
+  /** Whether the record is older than a running attempt that this process has read. */
+  #hasLostAttempt(stored: Attempt | undefined, now: number): boolean {
+    if (this.#seen?.result !== 'running') return false
+    const { startedAt } = this.#seen
+    return (stored?.startedAt ?? 0) < startedAt && startedAt <= now + MAX_CLOCK_AHEAD
+  }
+
   /** Returns when this process may start an attempt, or Infinity if no run is owed. */
-  #startAt({ attempt, dueAt, requestedAt }: JobRecord, scheduled: number): number {
+  #startAt({ attempt, dueAt, nextAt, requestedAt }: JobRecord, scheduled: number): number {
     if (attempt?.period !== scheduled) {
       // A new or rescheduled job does not run on deployment, but a missed run does.
-      const wasMissed = dueAt < this.#dueAt(scheduled)
+      const wasMissed = (nextAt > 0 && nextAt <= scheduled) || dueAt < this.#dueAt(scheduled)
       const isRequested = requestedAt > 0 && requestedAt <= scheduled
       return this.addedAt < scheduled || wasMissed || isRequested ? scheduled : Infinity
     }

@@ -63,6 +63,7 @@ class Plan:
         self._host = cut(name, HOST_BYTES)
         self._added_at = added_at
         self._finished: int | None = None  # a scheduled time, in case the record is lost
+        self._seen: Attempt | None = None  # the latest one, for the same reason
         self._requested_at = 0
         self._disrupted_at = added_at
         self._takeover_at: int | None = None
@@ -73,6 +74,8 @@ class Plan:
         self._added_at = min(self._added_at, now)  # the clock may have been set back
         scheduled = self.latest(now)
         record = self._registered(stored or Record(), scheduled)
+        if not self._has_lost_attempt(record.attempt, now):
+            self._seen = record.attempt
 
         # Only shortly after a scheduled time, so that a process whose own clock is far behind does
         # not repeat a run each time that it checks.
@@ -99,10 +102,14 @@ class Plan:
     def decide_as_leader(self, stored: Record | None, now: int) -> Wait | Register | Run:
         """Like decide(), but a runner that may have shared an outage can take its lease back."""
         decision, last = self.decide(stored, now), stored.attempt if stored else None
+        if is_lost := self._has_lost_attempt(last, now):  # which also proves an outage
+            last = self._seen
         if not isinstance(decision, Run) or not last or last.result != "running":
             return decision
-        if self._disrupted_at < last.started_at:
+        if not is_lost and self._disrupted_at < last.started_at:
             return decision
+        if self._deferred_for != last.started_at:
+            self._takeover_at = None
         latest = now + _TAKEOVER_DELAY  # also a limit, because the clock may have been set back
         self._takeover_at = min(self._takeover_at or latest, latest)
 
@@ -176,6 +183,13 @@ class Plan:
     def next(self, time: int) -> int:
         return self.schedule.next(time // _SECOND) * _SECOND
 
+    def _has_lost_attempt(self, stored: Attempt | None, now: int) -> bool:
+        """Return whether the record is older than a running attempt that this process has read."""
+        if not self._seen or self._seen.result != "running":
+            return False
+        started_at = stored.started_at if stored else 0
+        return started_at < self._seen.started_at <= now + _MAX_CLOCK_AHEAD
+
     def _registered(self, record: Record, scheduled: int) -> Record:
         if record.schedule != self.schedule.text or not record.due_at:
             due_at = self._due_at(scheduled, record.attempt)
@@ -192,6 +206,8 @@ class Plan:
             if self._added_at < scheduled or 0 < record.requested_at <= scheduled:
                 return scheduled
             # A new or rescheduled job does not run on deployment, but a missed run does.
+            if 0 < record.next_at <= scheduled:  # due_at includes the duration of the last run
+                return scheduled
             return scheduled if record.due_at < self._deadline(self.next(scheduled)) else None
         if attempt.number == 0:  # an operator has requested a retry
             return scheduled

@@ -63,6 +63,7 @@ final class JobPlan {
   private final String host;
   private long addedAt;
   private long finished = NEVER; // a scheduled time, in case the record is lost
+  private Attempt seen; // the latest one, for the same reason
   private long requested; // in the last record
   private long disruptedAt;
   private long takeoverAt = NEVER;
@@ -82,6 +83,9 @@ final class JobPlan {
     addedAt = Math.min(addedAt, now); // the clock may have been set back
     long scheduled = latest(now);
     JobRecord record = registered(stored, scheduled);
+    if (!hasLostAttempt(record.attempt, now)) {
+      seen = record.attempt;
+    }
 
     // Only shortly after a scheduled time, so that a process whose own clock is far behind does not
     // repeat a run each time that it checks.
@@ -113,10 +117,14 @@ final class JobPlan {
   /** Like decide(), but a runner that may have shared an outage can take its lease back. */
   synchronized Decision decideAsLeader(JobRecord stored, long now) {
     Decision decision = decide(stored, now);
-    Attempt last = stored.attempt;
+    boolean isLost = hasLostAttempt(stored.attempt, now); // which also proves an outage
+    Attempt last = isLost ? seen : stored.attempt;
     boolean takesOver = decision instanceof Run && last != null && last.result().equals("running");
-    if (!takesOver || disruptedAt < last.startedAt()) {
+    if (!takesOver || (!isLost && disruptedAt < last.startedAt())) {
       return decision;
+    }
+    if (deferredFor != last.startedAt()) {
+      takeoverAt = NEVER;
     }
     takeoverAt = Math.min(takeoverAt, now + TAKEOVER_DELAY); // the clock may have been set back
 
@@ -130,6 +138,14 @@ final class JobPlan {
     lastDeferredAt = now;
     long until = Math.min(takeoverAt, firstDeferredAt + MAX_DEFERRAL);
     return now < until ? new Wait(until) : decision;
+  }
+
+  /** Returns whether the record is older than a running attempt that this process has read. */
+  private boolean hasLostAttempt(Attempt stored, long now) {
+    return seen != null
+        && seen.result().equals("running")
+        && (stored == null || stored.startedAt() < seen.startedAt())
+        && seen.startedAt() <= now + MAX_CLOCK_AHEAD;
   }
 
   /** Returns the stored record with the outcome, unless the outcome is obsolete. */
@@ -270,6 +286,9 @@ final class JobPlan {
   private long startAt(JobRecord record, long scheduled) {
     Attempt attempt = record.attempt;
     if (attempt == null || attempt.period() != scheduled) {
+      if (0 < record.nextAt && record.nextAt <= scheduled) {
+        return scheduled; // due_at includes the duration of the last run
+      }
       // A new or rescheduled job does not run on deployment, but a missed run does.
       boolean missed = record.dueAt < deadline(next(scheduled));
       boolean hasRequest = 0 < record.requestedAt && record.requestedAt <= scheduled;

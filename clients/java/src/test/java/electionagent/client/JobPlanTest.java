@@ -17,6 +17,7 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Random;
+import java.util.function.LongFunction;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
@@ -25,6 +26,7 @@ import org.junit.jupiter.api.TestFactory;
 /** Runs job_decisions.json. clients/python/tests/test_job_decisions.py describes its format. */
 final class JobPlanTest {
   private static final Vectors TABLE = Vectors.load("job_decisions.json");
+  private LongFunction<JobPlan> start;
   private JobPlan plan;
   private String stored;
   private Run run;
@@ -35,7 +37,8 @@ final class JobPlanTest {
       String schedule = job.has("schedule") ? job.string("schedule") : "0 2 * * *";
       String host = job.has("host") ? job.string("host") : "a";
       int attempts = job.has("attempts") ? (int) job.number("attempts") : 7;
-      plan = new JobPlan(new JobSchedule(schedule, null), host, attempts, job.millis("added"));
+      start = now -> new JobPlan(new JobSchedule(schedule, null), host, attempts, now);
+      plan = start.apply(job.millis("added"));
       stored = null;
       job.rows("steps").forEach(this::take);
     });
@@ -72,6 +75,11 @@ final class JobPlanTest {
 
   private Decision decide(Vectors step) {
     long now = step.millis("now");
+    Decision restarted = start.apply(now).decide(read(), now);
+    if (!(restarted instanceof Register)) {
+      boolean differs = restarted.getClass() != plan.decide(read(), now).getClass();
+      assertEquals(step.has("needs_memory"), differs, () -> "after a restart: " + step);
+    }
     return step.has("leader") ? plan.decideAsLeader(read(), now) : plan.decide(read(), now);
   }
 
