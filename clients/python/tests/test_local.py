@@ -187,3 +187,15 @@ def test_a_lease_ends_as_soon_as_another_candidate_has_replaced_it() -> None:
 
         asyncio.run(AsyncElection("job", term=1).run(work))
     """)
+
+
+@pytest.mark.parametrize("sharded", [False, True])
+def test_run_fails_if_its_work_awaits_a_canceled_future(sharded: bool) -> None:
+    async def work(*_: object) -> None:
+        reply = asyncio.get_running_loop().create_future()
+        reply.cancel()
+        await reply
+
+    run = AsyncShards("foreign", 1).run(work) if sharded else AsyncElection("foreign").run(work)
+    with pytest.raises(RuntimeError, match="canceled while its lease was valid"):
+        asyncio.run(run)
