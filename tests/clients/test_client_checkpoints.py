@@ -1,7 +1,8 @@
 """A lease reads and writes the checkpoint of its election."""
 import pytest
 
-from fault_proxy import forward, replace
+from fault_proxy import forward, hang, replace
+from harness.program import wait_for
 from scenario import ask, with_asyncio
 
 CHECKPOINT = "/elections/default/job/checkpoint"
@@ -40,6 +41,29 @@ def test_a_rejected_checkpoint_cancels_the_lease_and_is_not_a_failure(rig, langu
     assert leader.expect("error")["type"] == "lost" if language == "go" else leader.expect("job_done")["ran"]
     leader.expect("started")
     assert ask(leader, "status")["consecutive_failures"] == 0 and rig.agent.json("GET", CHECKPOINT)[0] == 404
+
+
+@with_asyncio
+@pytest.mark.repetition(quick="python")
+def test_a_silent_checkpoint_call_ends_with_its_lease(rig):
+    """Waiting for each endpoint would fail the test. The term is 600 s, and the grace period 100 s."""
+    leader = rig.leader(*[rig.proxy] * 30, mode="supervise")
+    ask(leader, "job write", "job_started")
+    rig.proxy.faults.update(PUT=[hang] * 100, GET=[hang] * 100, PATCH=[hang] * 100)
+    leader.send("release")
+    wait_for(lambda: rig.proxy.sent("PUT"), "the write")
+    leader.advance(500000)
+    assert leader.expect("error")["type"] in ("unavailable", "closed")  # in Go, the cancellation of the context can come first
+
+
+@pytest.mark.repetition(quick="python")
+def test_a_silent_checkpoint_call_is_limited_after_the_lease_has_expired(rig):
+    leader = rig.leader(*[rig.proxy] * 30, mode="supervise", on_stop="wait")
+    rig.proxy.faults.update(PUT=[hang] * 100, GET=[hang] * 1000)
+    leader.advance(600000)
+    for command in "write_checkpoint last", "read_checkpoint":
+        assert ask(leader, command, "error")["type"] == "unavailable"
+    leader.send("release")
 
 
 @pytest.mark.thorough

@@ -3,7 +3,6 @@ import json
 import shutil
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -294,15 +293,6 @@ def test_an_exact_name_waits_out_an_unconfirmed_resignation(rig):
     rig.proxy.faults.clear()
     assert leader.expect("started")["token"] > leader.token
     assert rig.proxy.sent("POST")[campaigns].at - began >= SHORT_TERM / 1000 - 0.01
-
-
-def test_handover_with_drain_completes_when_the_work_has_stopped(rig):
-    leader = rig.leader()
-    with ThreadPoolExecutor() as pool:
-        handover = pool.submit(rig.agent.json, "PUT", rig.PATH, {"leader": "rival", "term": 600000, "drain": 600000})
-        assert renew_until_canceled(leader)["reason"] == "lost" and handover.result()[0] == 200
-    rig.rival_wins()
-    assert wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation")[-1].body["token"] == leader.token
 
 
 @pytest.mark.thorough

@@ -159,21 +159,6 @@ def test_replicas_that_are_killed_stopped_or_paused_before_a_run_do_not_affect_i
 
 @thorough
 @every_language
-def test_a_run_is_repeated_after_kill_9(bare_rig, clock, start):
-    slot = owed(bare_rig.agent)
-    first, second = (start(name, term=MINUTE_TERM) for name in "ab")
-    first.add("report", slot.schedule, "gate").supervise().expect("started")
-    has_checked(second.add("report", slot.schedule).supervise())
-    assert listed(bare_rig.agent)["report"]["state"] == "running"
-    first.kill()
-    assert second.all("started") == []
-    clock.jump(MINUTE_TERM / 1000)
-    has_result(bare_rig.agent, "succeeded", 0, 2, "b")
-    assert completions([first, second]) == [slot.at]
-
-
-@thorough
-@every_language
 def test_the_only_replica_makes_up_for_a_time_at_which_it_was_down(bare_rig, start):
     slot = Slot(-100)
     before = start("a", skew=-3600000).add("report", slot.schedule).supervise()

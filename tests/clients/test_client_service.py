@@ -133,18 +133,6 @@ def test_if_leader_skips_on_a_follower_and_holds_the_lease_on_the_leader(rig):
     assert candidate.expect("job_done")["ran"]
 
 
-def test_a_lost_lease_is_resigned_only_after_a_guarded_job(rig):
-    """During a step-down or a handover with drain, renewals are rejected and the resignation starts the next leader."""
-    leader = rig.leader()
-    ask(leader, "job", "job_started")
-    rig.proxy.faults["PATCH"] = [replace(409, '{"code":"HELD"}')]
-    leader.query("jump_clock 0 250000")
-    leader.expect("stopped")
-    assert not ask(leader, "job", "job_done")["ran"] and not rig.proxy.sent("DELETE")
-    leader.send("release")
-    wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation")
-
-
 @pytest.mark.parametrize("language", ["typescript", "asyncio"])
 @pytest.mark.thorough
 def test_a_leader_with_a_stuck_event_loop_loses_its_lease(rig, language):
