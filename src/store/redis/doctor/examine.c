@@ -547,6 +547,15 @@ enum err redis_examine(struct redis_examination **out, const struct redis_examin
     return EA_OK;
 }
 
+bool redis_examination_found_recovery(const struct redis_examination *exam)
+{
+    bool found = false;
+    for (size_t i = 0; i < exam->n; i++) {
+        found = found || exam->facts[i].recovering || exam->facts[i].holdoff_ms > 0;
+    }
+    return found;
+}
+
 void redis_examination_free(struct redis_examination *exam)
 {
     for (size_t i = 0; i < exam->n; i++) {

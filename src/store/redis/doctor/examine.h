@@ -35,5 +35,8 @@ struct redis_examine_options {
 enum err redis_examine(struct redis_examination **out, const struct redis_examine_options *options,
                        struct error *error) EA_MUST_CHECK;
 
+/* Whether a server has yet to recover from a possible data loss. Opening the store would begin that recovery. */
+bool redis_examination_found_recovery(const struct redis_examination *exam);
+
 /* Call this after the `done` callback has returned, and not from within it. */
 void redis_examination_free(struct redis_examination *exam);
