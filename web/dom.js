@@ -76,3 +76,8 @@ export function reignBar(reigns, from, to, changes) {
   }
   return bar;
 }
+
+// The host of the `electctl pause` that has this candidate name, or ''. See src/core/pause_name.h.
+export const pauseHost = (leader) => /^electctl\/(?:jobs\.)?pause@(.+)\.[0-9a-f]+$/.exec(leader)?.[1] ?? '';
+
+export const leaderLabel = (leader) => (pauseHost(leader) ? `Paused from ${pauseHost(leader)}` : leader || 'No leader');

@@ -1,6 +1,6 @@
 // The display of one job, in the table and in the details. Behind a load balancer, the job can come
 // from an older agent, which sends no retry, or before 0.4.0 no next run, error, last failure or history.
-import { clock, h, span } from './dom.js';
+import { clock, h, pauseHost, span } from './dom.js';
 
 const FAILURES = { failed: 'Failed', timeout: 'Timed out', aborted: 'Aborted', lost: 'Lost without a result' };
 const RESULTS = { s: 'succeeded', r: 'succeeded after a retry', f: 'failed' };
@@ -19,6 +19,7 @@ function state(job, now) {
   if (job.state === 'ok' && !hasRun(job)) return h('span', { className: 'state never' }, 'never run');
   let note = '';
   if (job.last_attempt?.result === 'running') note = `started ${relative(Math.min(now, time(job.last_attempt.at)), now)}${where(job.last_attempt)}`;
+  else if (pauseHost(job.leader)) note = `from ${pauseHost(job.leader)}`;
   else if (job.state === 'paused') note = `until ${clock(time(job.paused_until))}`;
   else if (job.state === 'overdue') note = `by ${distance(time(job.due_at), now)}`;
   if (job.attempts_exhausted && job.state !== 'paused') note = [note, 'no attempts left'].filter(Boolean).join(', ');

@@ -1,6 +1,6 @@
 // The table of elections. Only rows that can be seen are read from the agent and kept moving.
 import { electionPath, election as readElection, json, reachable } from './api.js';
-import { by, dot, h, link, reignBar, say, seconds, span } from './dom.js';
+import { by, dot, h, leaderLabel, link, reignBar, say, seconds, span } from './dom.js';
 import { GroupRow } from './shards.js';
 
 const PAGE = 100;
@@ -87,7 +87,7 @@ export class List {
     const warning = this.elections.warning(row.election);
     if (row.leader === leader && row.metadata === metadata && row.block === block && row.warning === warning) return;
     Object.assign(row, { leader, metadata, block, warning });
-    row.cells[1].replaceChildren(dot(leader), h('span', {}, leader || 'No leader'),
+    row.cells[1].replaceChildren(dot(leader), h('span', {}, leaderLabel(leader)),
       metadata && h('span', { className: 'metadata', title: metadata }, metadata), block && h('span', { className: 'blocked' }, block),
       warning && h('span', { className: 'blocked bad' }, warning));
   }

@@ -1,6 +1,6 @@
 // One election whole, and what an operator may do with it.
 import { election as readElection, electionPath, json } from './api.js';
-import { by, clock, dot, h, reignBar, say, span } from './dom.js';
+import { by, clock, dot, h, leaderLabel, pauseHost, reignBar, say, span } from './dom.js';
 import { jobDetails } from './job.js';
 
 const WORDS = {
@@ -167,7 +167,7 @@ export class One {
     const isProblem = !isIdleJob && this.elections.lacksLeader(election);
     this.now.classList.toggle('vacant', isProblem);
     this.now.replaceChildren(h('dl', { className: 'figures' },
-      isIdleJob ? fact('Leader', 'Idle: the job is not running') : fact('Leader', dot(info.leader), info.leader || 'No leader'),
+      isIdleJob ? fact('Leader', 'Idle: the job is not running') : fact('Leader', dot(info.leader), leaderLabel(info.leader)),
       ...(info.leader ? [
         fact('Fencing token', info.token), fact('Term', span(info.term)), fact('Expires in', span(Number(info.expires_in))),
         ...(elected ? [fact('Elected', `${clock(elected)}, ${span(now - elected)} ago`)] : [])] : []),
@@ -179,7 +179,7 @@ export class One {
     const from = Math.min(now - 60e3, election.changes[0]?.time ?? now);
     this.course.replaceChildren(reignBar(this.elections.reigns(election, from), from, now, election.changes.length),
       h('small', {}, h('span', {}, clock(from)), h('span', {}, 'now')));
-    this.form.hidden = isIdleJob;
+    this.form.hidden = isIdleJob || Boolean(pauseHost(info.leader));
     this.force.hidden = !info.leader;
     this.step.hidden = !info.leader || !this.successor();
     this.names.replaceChildren(...info.candidates.filter((c) => !c.leading).map((c) => h('option', { value: c.name })));

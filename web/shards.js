@@ -1,6 +1,6 @@
 // Finds the shard groups among the elections, and shows each as a row that opens into a grid.
 // Names and owners follow src/core/shards. The Elections object owns the groups.
-import { clock, dot, h, link, nthHue, say } from './dom.js';
+import { clock, dot, h, link, nthHue, pauseHost, say } from './dom.js';
 
 const MAX = 256; // shards, and slots
 const KEPT = 3600e3; // how long a group stays listed after its last member
@@ -158,13 +158,16 @@ export class GroupRow {
     const byName = new Map(members.map((member) => [member.name, member]));
     const owners = shards.map(({ leader }) => byName.get(leader) || byName.get(leader.replace(/\.[^.]*$/, '')));
     const vacant = shards.filter(({ leader }) => !leader).length;
-    const others = owners.filter((owner) => !owner).length - vacant;
+    const paused = shards.map(({ leader }) => pauseHost(leader)).filter(Boolean);
+    const pause = paused.length ? `, ${paused.length} paused from ${[...new Set(paused)].join(' and ')}` : '';
+    const others = owners.filter((owner) => !owner).length - vacant - paused.length;
     this.row.classList.toggle('vacant', vacant > 0 || !members.length);
-    say(this.summary, `${plural(shards.length, 'shard')}, ${members.length ? plural(members.length, 'member') : 'no members'}${vacant ? `, ${vacant} without owner` : ''}`);
+    say(this.summary, `${plural(shards.length, 'shard')}, ${members.length ? plural(members.length, 'member') : 'no members'}${vacant ? `, ${vacant} without owner` : ''}${pause}`);
     this.drawGrid(owners);
     const entry = (mark, name, count) => h('li', {}, mark, `${name} `, h('span', { className: 'quiet' }, `${count}`));
     this.legend.replaceChildren(
       ...members.map((member) => entry(paint(dot(member.name), member), member.name, owners.filter((owner) => owner === member).length)),
+      ...(paused.length ? [entry(h('i', { className: 'dot other' }), 'Paused', paused.length)] : []),
       ...(others ? [entry(h('i', { className: 'dot other' }), 'Not a member', others)] : []),
       ...(vacant ? [entry(dot(''), 'No owner', vacant)] : []));
   }

@@ -158,8 +158,8 @@ static void process_row(struct inventory *self, const struct election_leader *ro
         (void)snprintf(count.kind, sizeof count.kind, "%.*s", STR_ARG(row->election));
         buf_add(&self->pending_counts, &count, sizeof count);
     } else if (job_record_parse(row->checkpoint, &record) && !record.forgotten) {
-        metrics_jobs_add(self->jobs, row->kind, row->election, &record, row->leader.n > 0,
-                         loop_wall(self->loop));
+        bool has_leader = job_apply_leader(&record, row->leader, loop_wall(self->loop));
+        metrics_jobs_add(self->jobs, row->kind, row->election, &record, has_leader, loop_wall(self->loop));
         metrics_elections_mark_job(metrics_elections(self->metrics), row->kind, row->election);
     }
 }

@@ -163,6 +163,19 @@ enum err option_complete(struct option_target *target, char *const *env, struct 
     return err;
 }
 
+enum err option_inherit(struct option_target *target, const char *key, const char *variable, char *const *env,
+                        struct error *error)
+{
+    const char *set = env_get(env, str_of(variable));
+    for (const struct option *o = target->table; o->value.key != NULL && set != NULL && set[0] != '\0'; o++) {
+        if (strcmp(o->value.key, key) == 0 && option_source(target, key) == OPTION_DEFAULT) {
+            target->inherited |= UINT64_C(1) << (o - target->table);
+            return set_value(target, o, variable, set, error);
+        }
+    }
+    return EA_OK;
+}
+
 enum option_source option_source(const struct option_target *target, const char *key)
 {
     for (const struct option *o = target->table; o->value.key != NULL; o++) {

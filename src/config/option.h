@@ -65,6 +65,10 @@ enum err option_read(struct option_target *const *targets, size_t n, char *const
  */
 enum err option_complete(struct option_target *target, char *const *env, struct error *error) EA_MUST_CHECK;
 
+/* Sets the option `key` from another variable, unless that is empty or the user has supplied a value. */
+enum err option_inherit(struct option_target *target, const char *key, const char *variable, char *const *env,
+                        struct error *error) EA_MUST_CHECK;
+
 /* Splits the text after "--" into *name and a value. Returns the value, or NULL if there is no "=". */
 const char *option_split(const char *text, struct str *name);
 

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "config/suggest.h"
 #include "electctl/local_port.h"
+#include "electctl/replica_shell.h"
 #include "electctl/target.h"
 #include "electctl/variables.h"
 #include "electctl/version.h"
@@ -194,7 +195,7 @@ enum intent { INTENT_COMMAND, INTENT_HELP, INTENT_VERSION };
  */
 static bool ends_options(const struct invocation *invocation)
 {
-    return invocation->n_args == 2 && strstr(invocation->command->arguments, "-- ") != NULL;
+    return invocation->n_args == 2 && invocation->command->run == command_run;
 }
 
 /*
@@ -259,6 +260,7 @@ static enum err parse_command_line(struct invocation *invocation, char **argv, e
                                  invocation->command->arguments);
             }
             options_ended = true;
+            invocation->after_dashes = &invocation->args[invocation->n_args];
         } else {
             err = option_read(targets, ARRAY_LENGTH(targets), argv, &i, error);
         }
@@ -294,6 +296,7 @@ static int run(struct invocation *invocation, char **argv, char **env)
     invocation->command_options = invocation->options[OPTIONS_COMMAND].values;
     if (err == EA_OK) {
         target_fall_back(invocation, local_port_is_closed);
+        err = replica_shell_apply(invocation, env, replica_shell_has_agent, &error);
     }
     if (err != EA_OK || variables_check(invocation, env, &error) != EA_OK) {
         return command_fail(&error);

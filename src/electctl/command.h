@@ -20,7 +20,7 @@
 #include "config/option.h"
 
 /*
- * Exit statuses of all commands except `run`. OUTCOME_NEGATIVE means not elected, no leader, or a failed
+ * Exit statuses of all commands except `run` and `pause`. OUTCOME_NEGATIVE means not elected, no leader, or a failed
  * check.
  */
 enum outcome { OUTCOME_SUCCESS = 0, OUTCOME_NEGATIVE = 1, OUTCOME_USAGE_ERROR = 2, OUTCOME_UNAVAILABLE = 3 };
@@ -47,7 +47,9 @@ struct invocation {
     const void *command_options; /* the struct that the command's option table fills */
     char **args;                 /* positional arguments after the command's name; ends with NULL */
     int n_args;
-    bool is_default_agent_absent; /* set by target_fall_back() */
+    char **after_dashes;          /* the part of `args` that followed "--", or NULL */
+    bool is_default_agent_absent; /* set by target_fall_back() and replica_shell_apply() */
+    bool uses_agent_variables;    /* set by replica_shell_apply() */
 };
 
 struct command {

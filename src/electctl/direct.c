@@ -40,13 +40,19 @@ struct direct {
 
 /* --- results --- */
 
-static void fail(struct direct *direct, enum err err, const char *reason)
+static void set_failure(const struct direct *direct, struct ctl_response *response, enum err err,
+                        const char *reason)
 {
     char text[ELECTION_TEXT_BYTES];
     target_translate(direct->invocation, text, sizeof text, reason);
-    response_fini(direct->response);
-    direct->response->result = err;
-    direct->response->json = output_json_error(err, str_of(text));
+    response_fini(response);
+    response->result = err;
+    response->json = output_json_error(err, str_of(text));
+}
+
+static void fail(struct direct *direct, enum err err, const char *reason)
+{
+    set_failure(direct, direct->response, err, reason);
 }
 
 static void fail_unavailable(struct direct *direct, const char *cause)
@@ -63,41 +69,53 @@ static const char *missing_message(enum election_op op)
                : "the election has no leader";
 }
 
-static void on_done(struct election_request *request)
+void direct_convert_result(struct direct *direct, const struct election_request *request,
+                           struct ctl_response *response)
 {
-    struct direct *direct = request->user;
-    direct->done = true;
-    loop_stop(direct->loop);
     bool is_explained = request->op == OP_INFO && request->blocked != BLOCK_NONE;
     if (request->err != EA_OK && !is_explained) {
-        fail(
-            direct, request->err,
+        set_failure(
+            direct, response, request->err,
             request->err == EA_NOT_FOUND ? missing_message(request->op)
             : request->reason.n > 0
                 ? arena_format(request->arena, "%s: %.*s", err_text(request->err), STR_ARG(request->reason)).p
                 : err_text(request->err));
         return;
     }
-    response_fini(direct->response);
-    direct->response->json = direct_json_result(request, loop_now(direct->loop), loop_wall(direct->loop));
+    response_fini(response);
+    response->json = direct_json_result(request, loop_now(direct->loop), loop_wall(direct->loop));
     direct->has_found_data =
         direct->has_found_data || !election_op_is_paged(request->op) || request->list.n > 0;
 }
 
-/* --- requests --- */
-
-static void on_timer(struct loop *loop, struct loop_timer *timer)
+static void on_done(struct election_request *request)
 {
-    loop_stop(loop);
+    struct direct *direct = request->user;
+    direct->done = true;
+    loop_stop(direct->loop);
+    direct_convert_result(direct, request, direct->response);
 }
 
-/* Runs the loop for `ms`, or until a request completes. */
-static void run_for(struct loop *loop, int64_t ms)
+/* --- requests --- */
+
+struct loop *direct_loop(struct direct *direct)
 {
-    struct loop_timer timer = {.fire = on_timer};
-    loop_timer_start(loop, &timer, mono_add_ms(loop_refresh(loop), ms));
-    loop_run(loop);
-    loop_timer_stop(loop, &timer);
+    return direct->loop;
+}
+
+void direct_submit(struct direct *direct, struct election_request *request)
+{
+    store_submit(direct->store, 0, request);
+}
+
+void direct_publish(struct direct *direct, const struct peer_message *message)
+{
+    struct buf text = BUF_EMPTY;
+    if (direct->status.state == STORE_UP) {
+        peer_message_format(message, &text);
+        store_publish(direct->store, 0, message->kind, message->election, buf_str(&text));
+    }
+    buf_fini(&text);
 }
 
 static enum err submit(struct direct *direct, const struct election_request *request, enum election_op op)
@@ -116,7 +134,7 @@ static enum err submit(struct direct *direct, const struct election_request *req
     direct->done = false;
     store_submit(direct->store, 0, copy);
     while (!direct->done) {
-        run_for(direct->loop, REQUEST_MS);
+        request_run_loop(direct->loop, REQUEST_MS);
     }
     arena_fini(&arena);
     copy->arena = NULL;
@@ -126,19 +144,15 @@ static enum err submit(struct direct *direct, const struct election_request *req
 static void publish(struct direct *direct, const struct election_request *handover,
                     enum peer_message_type type, uint64_t token, int64_t drain_ms)
 {
-    struct buf text = BUF_EMPTY;
-    peer_message_format(&(struct peer_message){.type = type,
-                                               .kind = handover->kind,
-                                               .election = handover->election,
-                                               .token = token,
-                                               .candidate = handover->candidate,
-                                               .by_handover = true,
-                                               .waited_ms = type == PEER_STEP_DOWN ? handover->term_ms : 0,
-                                               .drain_ms = (int32_t)drain_ms},
-                        &text);
-    store_publish(direct->store, 0, handover->kind, handover->election, buf_str(&text));
-    buf_fini(&text);
-    run_for(direct->loop, DRAIN_POLL_MS); /* run the loop so that the store sends the message */
+    direct_publish(direct, &(struct peer_message){.type = type,
+                                                  .kind = handover->kind,
+                                                  .election = handover->election,
+                                                  .token = token,
+                                                  .candidate = handover->candidate,
+                                                  .by_handover = true,
+                                                  .waited_ms = type == PEER_STEP_DOWN ? handover->term_ms : 0,
+                                                  .drain_ms = (int32_t)drain_ms});
+    request_run_loop(direct->loop, DRAIN_POLL_MS); /* run the loop so that the store sends the message */
 }
 
 static bool is_leader(const struct direct *direct, struct str name)
@@ -196,7 +210,7 @@ static void drain(struct direct *direct, const struct election_request *handover
         if (lease->token != 0) {
             publish(direct, handover, PEER_STEP_DOWN, lease->token, drain_ms);
         } else {
-            run_for(direct->loop, DRAIN_POLL_MS);
+            request_run_loop(direct->loop, DRAIN_POLL_MS);
         }
         err = submit(direct, &campaign, OP_GET);
         if (err == EA_NOT_FOUND && submit(direct, &campaign, OP_CAMPAIGN) == EA_OK &&
@@ -328,7 +342,7 @@ static bool sync_standby_state(struct direct *direct, struct standby_state_reque
     direct->done = false;
     store_sync_standby_state(direct->store, request);
     while (!direct->done) {
-        run_for(direct->loop, REQUEST_MS);
+        request_run_loop(direct->loop, REQUEST_MS);
     }
     response_fini(direct->response);
     if (request->err != EA_OK) {
@@ -389,7 +403,7 @@ void direct_observe(struct direct *direct, struct direct_observer *observer)
 
 static bool wait_for_status(struct direct *direct, int64_t ms)
 {
-    run_for(direct->loop, ms);
+    request_run_loop(direct->loop, ms);
     store_status(direct->store, &direct->status);
     return direct->status.state == STORE_UP;
 }

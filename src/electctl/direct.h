@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "core/peer_message.h"
 #include "electctl/request.h"
 #include "election.h"
 #include "store/store.h"
@@ -64,3 +65,14 @@ struct direct_observer {
 void direct_observe(struct direct *direct, struct direct_observer *observer);
 /* Lets the store work for `ms`, and returns whether it is available. */
 bool direct_wait(struct direct *direct, int64_t ms);
+
+/* --- for concurrent requests, which make progress while any blocking function runs --- */
+
+struct loop *direct_loop(struct direct *direct);
+/* Like store_submit(). The request must be valid. */
+void direct_submit(struct direct *direct, struct election_request *request);
+/* Replaces `response` with the result. Call it from the request's `done`. */
+void direct_convert_result(struct direct *direct, const struct election_request *request,
+                           struct ctl_response *response);
+/* Drops the message if the store is known to be unavailable. */
+void direct_publish(struct direct *direct, const struct peer_message *message);

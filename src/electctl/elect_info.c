@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "core/pause_name.h"
 #include "core/peer_message.h"
 #include "electctl/jobs.h"
 #include "electctl/output.h"
@@ -110,6 +111,11 @@ static void print_summary(const struct ctl_response *response)
     }
     char blocked[BLOCK_TEXT_BYTES];
     add_text(&table, "blocked by", describe_block(response, blocked));
+    struct str host = pause_host(str_of(leader));
+    if (host.n > 0) {
+        output_table_add(&table, STYLE_FAINT, "paused by");
+        output_table_format(&table, STYLE_PLAIN, "electctl pause on %.*s", STR_ARG(host));
+    }
     standby_add_rows(&table, response);
     add_text(&table, "metadata", response_text(response, "metadata"));
     add_options(&table, response);

@@ -99,9 +99,20 @@ static const char run_statuses[] = "\nExit status: that of the command, or\n"
                                    "  126  command not executable\n"
                                    "  127  command not found\n";
 
+static const char pause_statuses[] =
+    "\nExit status: that of the command, 0 without one, or\n"
+    "  2    usage error\n"
+    "  69   not started: agent or store unavailable\n"
+    "  73   not started: the work did not stop in time\n"
+    "  75   work may have run during the pause\n"
+    "  78   not started: unknown name, empty store, or credentials rejected\n"
+    "  126  command not executable\n"
+    "  127  command not found\n";
+
 void help_write(const struct command *command, struct buf *out)
 {
     bool is_run = command != NULL && command->run == command_run;
+    bool is_pause = command != NULL && command->run == command_pause;
     if (command == NULL) {
         write_overview(out);
     } else {
@@ -113,8 +124,8 @@ void help_write(const struct command *command, struct buf *out)
         write_options("Options", command->options, "", out);
         write_options("Store options", command->store ? options_store : options_none, "", out);
     }
-    write_options("Global options", options_global, is_run ? "output" : "", out);
-    buf_format(out, "  --help, --version\n%s", is_run ? run_statuses : statuses);
+    write_options("Global options", options_global, is_run || is_pause ? "output" : "", out);
+    buf_format(out, "  --help, --version\n%s", is_run ? run_statuses : is_pause ? pause_statuses : statuses);
 }
 
 int command_help(const struct invocation *invocation)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "core/pause_name.h"
 #include "electctl/output.h"
 
 #define SECONDS_BYTES 19 /* length of an RFC 3339 time without its fraction and zone */
@@ -78,7 +79,10 @@ const char *jobs_describe_next(const json_t *job, char out[JOBS_NEXT_BYTES])
     int64_t ahead_s = (at.us - clock_wall(&clock_system).us + 999999) / 1000000;
     const char *paused_until = object_text(job, "paused_until");
     char span[OUTPUT_DURATION_BYTES];
-    if (paused_until[0] != '\0') {
+    struct str host = pause_host(str_of(object_text(job, "leader")));
+    if (host.n > 0) {
+        (void)snprintf(out, JOBS_NEXT_BYTES, "paused from %.*s", STR_ARG(host));
+    } else if (paused_until[0] != '\0') {
         (void)snprintf(out, JOBS_NEXT_BYTES, "paused until %.*sZ", SECONDS_BYTES, paused_until);
     } else if (object_text(job, "requested_at")[0] != '\0') {
         (void)snprintf(out, JOBS_NEXT_BYTES, "run requested");
@@ -109,7 +113,7 @@ static bool has_run(const json_t *job)
 
 static void add_state(struct output_table *table, const json_t *job)
 {
-    bool is_idle = !has_run(job) || object_text(job, "paused_until")[0] != '\0';
+    bool is_idle = !has_run(job) || strcmp(object_text(job, "state"), job_state_name(JOB_PAUSED)) == 0;
     output_table_add(table,
                      jobs_needs_attention(job) ? STYLE_BAD
                      : is_idle                 ? STYLE_PLAIN

@@ -43,6 +43,14 @@ static void stop_loop(struct loop *loop, struct loop_timer *timer)
     loop_stop(loop);
 }
 
+void request_run_loop(struct loop *loop, int64_t ms)
+{
+    struct loop_timer timer = {.fire = stop_loop};
+    loop_timer_start(loop, &timer, mono_add_ms(loop_refresh(loop), ms));
+    loop_run(loop);
+    loop_timer_stop(loop, &timer);
+}
+
 void request_close(struct request_client *agent)
 {
     if (agent->loop == NULL) {

@@ -34,6 +34,9 @@ enum err request_open(struct request_client *agent, const struct global_options 
                       int64_t timeout_ms, struct error *error) EA_MUST_CHECK;
 void request_close(struct request_client *agent);
 
+/* Runs the loop for `ms`, or until a blocking request completes. */
+void request_run_loop(struct loop *loop, int64_t ms);
+
 struct ctl_response {
     enum err err; /* EA_OK if a response arrived, whatever its HTTP status */
     struct error error;

@@ -150,30 +150,50 @@ enum outcome session_send(struct ctl_session *session, const char *method, const
     return output_failure(&session->response, session->invocation->global->output);
 }
 
-enum outcome session_list_leaders(struct ctl_session *session, struct str prefix, struct str page_token,
-                                  uint32_t page_size)
+void session_read_page(struct ctl_session *session, const struct election_request *request, struct str prefix)
 {
     if (session->direct != NULL) {
-        const struct election_request request = {
-            .op = OP_LIST, .kind = str_of(session->kind), .after = page_token, .page_size = page_size};
-        direct_election(session->direct, &request, &session->fields, &session->response);
-        return output_failure(&session->response, session->invocation->global->output);
+        direct_election(session->direct, request, &session->fields, &session->response);
+        return;
     }
     struct buf path = BUF_EMPTY;
-    agent_request_path(&path, "elections", str_of(session->kind), STR(""));
-    buf_format(&path, "?page_size=%u", page_size);
+    agent_request_path(&path, "elections", request->kind, STR(""));
+    buf_format(&path, "?page_size=%u", request->page_size);
     if (prefix.n > 0) {
         buf_format(&path, "&prefix=");
         buf_add_url_component(&path, prefix);
     }
-    if (page_token.n > 0) {
+    if (request->after.n > 0) {
         buf_format(&path, "&page_token=");
-        buf_add_url_component(&path, page_token);
+        buf_add_url_component(&path, request->after);
     }
-    buf_add(&path, "", 1);
-    enum outcome outcome = session_send(session, "GET", path.p, NULL);
+    if (session->agent.loop != NULL) {
+        request_send(&session->agent, "GET", buf_str(&path), STR(""), &session->response);
+    }
     buf_fini(&path);
-    return outcome;
+}
+
+enum outcome session_list_leaders(struct ctl_session *session, struct str prefix, struct str page_token,
+                                  uint32_t page_size)
+{
+    const struct election_request request = {
+        .op = OP_LIST, .kind = str_of(session->kind), .after = page_token, .page_size = page_size};
+    session_read_page(session, &request, prefix);
+    return output_failure(&session->response, session->invocation->global->output);
+}
+
+struct loop *session_loop(const struct ctl_session *session)
+{
+    return session->direct != NULL ? direct_loop(session->direct) : session->agent.loop;
+}
+
+void session_wait(struct ctl_session *session, int64_t ms)
+{
+    if (session->direct != NULL) {
+        (void)direct_wait(session->direct, ms);
+    } else {
+        request_run_loop(session->agent.loop, ms);
+    }
 }
 
 enum err session_submit(struct ctl_session *session, struct election_request request)

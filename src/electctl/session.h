@@ -50,6 +50,14 @@ const char *describe_block(const struct ctl_response *response, char out[BLOCK_T
 enum outcome session_list_leaders(struct ctl_session *session, struct str prefix, struct str page_token,
                                   uint32_t page_size);
 
+/* The same for an OP_LIST request, or on a store also OP_KINDS. Prints nothing. */
+void session_read_page(struct ctl_session *session, const struct election_request *request,
+                       struct str prefix);
+
+/* These two require a session that has opened successfully. session_wait() runs its loop for `ms`. */
+struct loop *session_loop(const struct ctl_session *session);
+void session_wait(struct ctl_session *session, int64_t ms);
+
 /* Sends an HTTP request to the agent, and prints the error if it fails. `body` may be NULL. */
 enum outcome session_send(struct ctl_session *session, const char *method, const char *path,
                           const char *body);

@@ -63,6 +63,9 @@ static bool uses_alias(const struct invocation *invocation)
 
 static const char *url_name(const struct invocation *invocation, bool alias)
 {
+    if (invocation->uses_agent_variables) {
+        return "EA_STORE";
+    }
     if (source_of(invocation, alias ? "redis" : "store") == OPTION_VARIABLE) {
         return alias ? "ELECTCTL_REDIS" : "ELECTCTL_STORE";
     }

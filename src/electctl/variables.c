@@ -84,7 +84,7 @@ static void describe(const struct invocation *invocation, struct str name, struc
     } else if (is_store) {
         buf_format(out, "electctl %s requires an agent; set ELECTCTL_HOST", invocation->command->name);
     } else if (equivalent != NULL) {
-        buf_format(out, "electctl does not read it; set %s",
+        buf_format(out, "to select another destination, set %s",
                    invocation->command->store ? equivalent : "ELECTCTL_HOST");
     } else if (closest == NULL && str_starts(name, STR("ELECTCTL_"))) {
         buf_format(out, "unknown variable; set ELECTCTL_STORE or ELECTCTL_HOST");

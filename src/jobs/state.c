@@ -2,6 +2,8 @@
 
 #include <stdio.h>
 
+#include "core/pause_name.h"
+
 #define SECOND_US          INT64_C(1000000)
 #define CLOCK_AHEAD_MAX_US (3600 * SECOND_US)
 #define PAUSE_GRACE_US     (300 * SECOND_US)
@@ -22,6 +24,15 @@ const char *job_state_name(enum job_state state)
 bool job_is_paused(const struct job_record *record, struct wall now)
 {
     return now.us < record->paused_until.us;
+}
+
+bool job_apply_leader(struct job_record *record, struct str leader, struct wall now)
+{
+    bool is_pause = pause_id(leader).n > 0;
+    if (is_pause && !job_is_paused(record, now)) {
+        record->paused_until.us = now.us + 1;
+    }
+    return leader.n > 0 && !is_pause;
 }
 
 static int64_t last_duration_us(const struct job_record *record)

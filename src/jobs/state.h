@@ -23,6 +23,12 @@ enum job_result job_attempt_result(const struct job_record *record, bool has_lea
  */
 enum job_state job_state(const struct job_record *record, bool has_leader, struct wall now);
 
+/*
+ * If `electctl pause` holds the lease, marks the record as paused at this moment. The result must not be stored.
+ * Returns the `has_leader` for the other functions.
+ */
+bool job_apply_leader(struct job_record *record, struct str leader, struct wall now);
+
 bool job_is_paused(const struct job_record *record, struct wall now);
 
 /* Whether the job must raise no alert, because it is paused or has not had time to run since its pause. */

@@ -48,8 +48,10 @@ json_t *job_view(struct str kind, struct str election, struct str leader, const 
                  struct wall now)
 {
     const struct wall unset = {0};
+    struct job_record current = *record;
+    bool has_leader = job_apply_leader(&current, leader, now);
     struct job_attempt attempt = record->attempt;
-    attempt.result = job_attempt_result(record, leader.n > 0, now);
+    attempt.result = job_attempt_result(record, has_leader, now);
     const struct job_attempt *failure =
         job_result_is_failure(attempt.result) ? &attempt : &record->last_failure;
     bool is_postponed = record->next.us != 0 && record->next.us < record->paused_until.us;
@@ -59,10 +61,10 @@ json_t *job_view(struct str kind, struct str election, struct str leader, const 
     json_t *out = json_object();
     set_text(out, "kind", kind);
     set_text(out, "election", election);
-    set_text(out, "state", str_of(job_state_name(job_state(record, leader.n > 0, now))));
+    set_text(out, "state", str_of(job_state_name(job_state(&current, has_leader, now))));
     set_text(out, "leader", leader);
     set_text(out, "schedule", str_of(record->schedule));
-    set_time(out, "due_at", job_due(record));
+    set_time(out, "due_at", job_due(&current));
     (void)json_object_set_new(out, "last_success", view_success(&record->success));
     (void)json_object_set_new(out, "last_attempt", job_view_attempt(&attempt));
     (void)json_object_set_new(out, "last_failure", job_view_attempt(failure));
@@ -71,8 +73,8 @@ json_t *job_view(struct str kind, struct str election, struct str leader, const 
     set_time(out, "next_at", is_postponed ? record->paused_until : record->next);
     set_time(out, "requested_at", job_has_request(record) ? record->requested : unset);
     set_time(out, "paused_until", job_is_paused(record, now) ? record->paused_until : unset);
-    set_time(out, "retry_at", job_retry_at(record, leader.n > 0, now));
+    set_time(out, "retry_at", job_retry_at(record, has_leader, now));
     (void)json_object_set_new(out, "attempts_exhausted",
-                              json_boolean(job_is_exhausted(record, leader.n > 0, now)));
+                              json_boolean(job_is_exhausted(record, has_leader, now)));
     return out;
 }

@@ -114,6 +114,19 @@ def test_it_says_when_it_has_lost_touch_and_finds_back(agents, chromium):
     page.shows(job="bob")
 
 
+def test_a_pause_is_shown_with_its_host(agents, chromium):
+    agent = agents().start()
+    for election in "job", "orders.0-of-1":
+        campaign(agent, election, "electctl/pause@web-1.0123abcd")
+    agent.json("POST", "/election/orders.member-0", {"candidate": "ann", "term": 600000, "metadata": "1"})
+    campaign(agent, "report", holder := "electctl/jobs.pause@web-2.0123abcd")
+    record = {"leader": holder, "token": agent.json("GET", "/election/report")[1]["token"], "value": '{"job":{"due_at":"2020-01-01T00:00:00Z"}}'}
+    assert agent.json("PUT", "/elections/default/report/checkpoint", record)[0] == 200
+    page = Page(chromium, agent.url + "/")
+    page.until(lambda: all(text in page.text("#rows") for text in ("Paused from web-1", "1 paused from web-1")), "the elections")
+    page.until(lambda: page.all(".state.paused") and page.text(".state.paused + .note") == "from web-2", "the job")
+
+
 def test_a_drain_that_ends_by_expiry_shows_a_warning(clock, agents, chromium):
     agent = agents().start()
     campaign(agent, "job", "ann", 60000)

@@ -64,7 +64,7 @@ class Shop:
         for tool in "pg_dump", "pg_restore", "psql":  # of the server's version
             (directory / tool).symlink_to(program(tool))
         self.shell = Shell(directory, self.env, {URL: database.url(), "postgres://app@db/staging": database.url("staging")},
-                           {"ssh": self.ssh, "./migrate": self.migrate})
+                           {"ssh": self.ssh})
 
     def start(self, host: str, database: str = "app") -> Program:
         command = WORKER if self.is_direct else [*EXEC, "python", "service.py", str(free_port())]
@@ -88,10 +88,6 @@ class Shop:
         elif action == "restart":
             self.wait_for_work()
             self.start_candidate(host)
-
-    def migrate(self) -> None:
-        assert self.job_state() == "paused"
-        self.check_paused(minutes=30)
 
     def query(self, *words: str) -> dict:
         """Does not use the shell, which can be waiting for a stand-in."""
@@ -173,12 +169,21 @@ def test_check_and_deploy(shop: Shop) -> None:
 
 @pytest.mark.thorough
 def test_migrate_the_schema(shop: Shop) -> None:
-    shop.shell.follow(*RUNBOOKS["Migrate the schema"])
+    (shop.directory / "migrate").write_text("#!/bin/sh\nelectctl elect leaders\n")
+    (shop.directory / "migrate").chmod(0o755)
+    assert shop.shell.follow(*RUNBOOKS["Migrate the schema"]).count("pause@") == 2
     assert shop.wait_for_work() and shop.job_state() == "ok"
 
 
 @pytest.mark.thorough
 def test_pause_and_resume(shop: Shop) -> None:
+    [foreground] = RUNBOOKS["Pause and resume"]
+    shop.shell.follow(foreground._replace(command=foreground.command.replace("2h", "1s")))
+    shop.wait_for_work()
+
+
+@pytest.mark.thorough
+def test_pause_without_a_process(shop: Shop) -> None:
     for step, state in zip(RUNBOOKS["Pause a job"], ["paused", "ok"], strict=True):
         shop.shell.follow(step)
         assert shop.job_state() == state

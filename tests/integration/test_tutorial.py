@@ -32,7 +32,9 @@ def wait_for_a_term(clock: Clock, condition: Callable[[], object], what: str) ->
 
 def open_shell(request: pytest.FixtureRequest, directory: pathlib.Path, url: str) -> Shell:
     save_python_files(PAGE, directory)
-    shell = Shell(directory, installed_environment(directory), {URL: url, "8001": str(free_port()), "8002": str(free_port())})
+    # Port 8080 of this machine is not the test's. test_default_agent.py covers the check of that port.
+    env = {**installed_environment(directory), "ELECTCTL_HOST": "none"}
+    shell = Shell(directory, env, {URL: url, "8001": str(free_port()), "8002": str(free_port())})
     request.addfinalizer(shell.close)
     for name in "first.log", "second.log":
         keep_log(shell.process, name, (directory / name).read_text)

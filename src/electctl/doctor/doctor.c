@@ -9,14 +9,17 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "client/settings.h"
+#include "core/pause_name.h"
 #include "electctl/direct.h"
+#include "electctl/leaders.h"
 #include "electctl/output.h"
 #include "electctl/standby.h"
 #include "electctl/target.h"
 #include "net/loop.h"
 #include "store/redis/doctor/examine.h"
 
-#define RETRY_MS 1000
+#define RETRY_MS        1000
+#define LIST_TIMEOUT_MS 3000
 
 struct doctor_options {
     int64_t wait_us;
@@ -105,6 +108,7 @@ static enum err examine_redis(struct doctor *doctor, const struct election_setti
     err = redis_examine(&redis, &options, error);
     if (err == EA_OK) {
         loop_run(examination.loop);
+        doctor->is_recovering = redis_examination_found_recovery(redis);
         redis_examination_free(redis);
     }
     loop_free(examination.loop);
@@ -204,6 +208,38 @@ static void compare_store_ids(struct doctor *doctor, const struct invocation *in
     }
 }
 
+/* Other checks report why a listing fails. */
+static void report_pauses(struct doctor *doctor, struct ctl_session *session)
+{
+    json_t *leaders = leaders_list(session, "*");
+    json_t *by_id = json_object();
+    const char *id;
+    json_t *rows;
+    for (size_t i = 0; i < json_array_size(leaders); i++) {
+        json_t *row = json_array_get(leaders, i);
+        struct str key = pause_id(str_of(object_text(row, "name")));
+        if (key.n > 0 && json_array_append(json_object_get(by_id, key.p), row) != 0) {
+            (void)json_object_set_new(by_id, key.p, json_pack("[O]", row));
+        }
+    }
+    json_object_foreach(by_id, id, rows)
+    {
+        const json_t *first = json_array_get(rows, 0);
+        struct buf text = BUF_EMPTY;
+        buf_format(&text, "electctl pause on %.*s holds %s/%s", STR_ARG(name_stem(str_of(id))),
+                   object_text(first, "kind"), object_text(first, "election"));
+        if (json_array_size(rows) > 1) {
+            buf_format(&text, " and %zu more", json_array_size(rows) - 1);
+        }
+        buf_add(&text, "", 1);
+        doctor_report(doctor, GRADE_NOTE, "pause", text.p);
+        buf_fini(&text);
+    }
+    json_decref(by_id);
+    json_decref(leaders);
+    response_fini(&session->response);
+}
+
 static void check_agents(struct doctor *doctor, const struct invocation *invocation)
 {
     struct str rest = str_of(invocation->global->host);
@@ -218,6 +254,13 @@ static void check_agents(struct doctor *doctor, const struct invocation *invocat
         } else {
             doctor_compare_agents(doctor, first, host);
         }
+    }
+    struct ctl_session session = {.invocation = invocation};
+    if (first.n > 0 && doctor->healthy &&
+        request_open(&session.agent, invocation->global, first, LIST_TIMEOUT_MS, &(struct error){0}) ==
+            EA_OK) {
+        report_pauses(doctor, &session);
+        request_close(&session.agent);
     }
     if (json_object_size(doctor->versions) > 1) {
         doctor_report(doctor, GRADE_NOTE, "agents", "agents run different versions; complete the upgrade");
@@ -250,6 +293,18 @@ static bool run_checks(struct doctor *doctor, const struct invocation *invocatio
     }
     if (config.store != NULL && examine_store(doctor, &config, error) != EA_OK) {
         return false;
+    }
+    struct ctl_session session = {.invocation = invocation};
+    if (config.store != NULL && doctor->healthy && !doctor->is_recovering && !target_has_host(invocation) &&
+        direct_open(&session.direct, invocation, &config, DIRECT_READ_ALL, &(struct error){0}) == EA_OK) {
+        report_pauses(doctor, &session);
+        direct_close(session.direct);
+    }
+    /* Scripts rely on this command to fail while the default agent is down. */
+    if (invocation->uses_agent_variables && strcmp(invocation->global->host, TARGET_NO_HOST) != 0) {
+        doctor_report(doctor, GRADE_WRONG, invocation->global->host,
+                      "agent unreachable, so EA_STORE was examined; if the replicas use election-agent exec, "
+                      "pass --host " TARGET_NO_HOST);
     }
     if (config.store != NULL && json_object_size(doctor->store_ids) > 0) {
         compare_store_ids(doctor, invocation, &config);

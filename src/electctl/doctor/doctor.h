@@ -8,6 +8,8 @@
 
 #include "electctl/command.h"
 
+#define DOCTOR_TEST_NAME "electctl-doctor" /* name of the test election and its candidate */
+
 enum grade { GRADE_GOOD, GRADE_NOTE, GRADE_WRONG };
 
 struct doctor {
@@ -15,6 +17,7 @@ struct doctor {
     json_t *findings;        /* array of {"grade", "about", "text"} objects */
     bool healthy;            /* no finding has GRADE_WRONG */
     bool is_quorum_complete; /* every agent reports all of its store nodes as up */
+    bool is_recovering;      /* a Redis server may have lost data */
     json_t *standby_states;  /* while the store is examined; see standby.h */
     json_t *versions;        /* object whose keys are the agents' versions */
     json_t *store_ids;       /* maps an agent's address to the store ID that it reports */

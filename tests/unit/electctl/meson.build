@@ -7,6 +7,7 @@ foreach path : [
   'bench/test_load',
   'bench/test_safety_check',
   'doctor/test_metrics_parser',
+  'pause/test_lease',
   'run/test_cron',
   'run/test_deadlines',
   'run/test_ending',

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "electctl/local_port.h"
+#include "electctl/replica_shell.h"
 #include "electctl/target.h"
 
 #define W(word) ((char[]){word})
@@ -119,9 +120,58 @@ static void only_run_prefers_the_store_variable_to_the_host_variable(void **stat
     }
 }
 
+static bool has_agent(const struct global_options *global)
+{
+    return mock_type(bool);
+}
+
+#define AGENT_STORE W("EA_STORE=redis://own"), W("EA_KEY_PREFIX=p")
+
+static void the_agents_store_is_used_only_without_another_destination(void **state)
+{
+    const struct {
+        char *command[3];
+        char *option[2];
+        char *env[4];
+        enum port port;
+        const char *prefix; /* NULL if the agent's variables are not used */
+    } rows[] = {
+        {{W("jobs")}, {NULL}, {AGENT_STORE}, CLOSED, "p"},
+        {{W("watch")}, {NULL}, {AGENT_STORE}, CLOSED, "p"},
+        {{W("jobs")}, {NULL}, {AGENT_STORE}, OPEN, NULL},
+        {{W("jobs")}, {NULL}, {W("EA_STORE_URL=redis://own"), W("EA_REDIS_PREFIX=r")}, CLOSED, "r"},
+        {{W("jobs")}, {NULL}, {AGENT_STORE, W("ELECTCTL_KEY_PREFIX=q")}, CLOSED, "q"},
+        {{W("jobs")}, {W("--host=none")}, {AGENT_STORE}, UNCHECKED, "p"},
+        {{W("jobs")}, {W("--host=agent")}, {AGENT_STORE}, UNCHECKED, NULL},
+        {{W("jobs")}, {W("--store=redis://db")}, {AGENT_STORE}, UNCHECKED, NULL},
+        {{W("watch")}, {NULL}, {AGENT_STORE, STORE}, UNCHECKED, NULL},
+        {{W("jobs")}, {NULL}, {AGENT_STORE, W("ELECTCTL_REDIS=")}, UNCHECKED, NULL},
+        {{W("jobs")}, {NULL}, {AGENT_STORE, W("ELECTCTL_HOST=")}, UNCHECKED, NULL},
+        {{W("jobs")}, {NULL}, {W("EA_STORE=kubernetes")}, UNCHECKED, NULL},
+        {{W("jobs")}, {NULL}, {NULL}, UNCHECKED, NULL},
+        {{W("run")}, {NULL}, {AGENT_STORE}, UNCHECKED, NULL},
+        {{W("control"), W("status")}, {NULL}, {AGENT_STORE}, UNCHECKED, NULL},
+        {{W("elect"), W("campaign")}, {NULL}, {AGENT_STORE}, UNCHECKED, NULL},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct error error;
+        struct election_config config;
+        struct invocation invocation = parse(rows[i].command, rows[i].option, rows[i].env);
+        if (rows[i].port != UNCHECKED) {
+            will_return(has_agent, rows[i].port == OPEN);
+        }
+        assert_int_equal(replica_shell_apply(&invocation, rows[i].env, has_agent, &error), EA_OK);
+        assert_int_equal(target_select(&config, &invocation, NULL, &error), EA_OK);
+        assert_int_equal(str_eq(str_of(config.store), STR("redis://own")), rows[i].prefix != NULL);
+        assert_string_equal(config.redis_prefix, rows[i].prefix != NULL ? rows[i].prefix : "ela");
+        free_options(&invocation);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_agents_store_is_used_only_without_another_destination),
         cmocka_unit_test(store_is_used_only_without_a_host_and_a_listener),
         cmocka_unit_test(port_is_closed_only_if_neither_address_can_have_a_listener),
         cmocka_unit_test(only_run_prefers_the_store_variable_to_the_host_variable),

@@ -1,0 +1,258 @@
+#include "electctl/pause/lease.h"
+
+#include <stdio.h>
+
+#include "core/lease.h"
+#include "core/pause_name.h"
+#include "electctl/drain_result.h"
+#include "electctl/jobs_session.h"
+#include "jobs/state.h"
+
+/* It must not preempt a running job. Agents take PRIORITY_MAX itself for a sign of failing work. */
+#define PAUSE_PRIORITY (PRIORITY_MAX - 1)
+#define POLL_MS        400
+/* A job whose runs follow each other is vacant for less than 250 ms. */
+#define JOB_POLL_MS 50
+#define JOB_WAIT_MS 1000
+/* A handover can complete after the pause has given up, so its lease is short whatever --term is. */
+#define HANDOVER_TERM_MAX_MS 15000
+/* With a long term, the pause must still outlast an outage of nearly that length. */
+#define RENEWAL_INTERVAL_MAX_MS 5000
+
+void pause_lease_init(struct pause_lease *lease, const struct pause_settings *settings,
+                      struct election_name name, bool is_job)
+{
+    *lease = (struct pause_lease){.settings = settings, .is_job = is_job};
+    (void)snprintf(lease->kind, sizeof lease->kind, "%.*s", STR_ARG(name.kind));
+    (void)snprintf(lease->election, sizeof lease->election, "%.*s", STR_ARG(name.election));
+    (void)snprintf(lease->candidate, sizeof lease->candidate, "%s%s",
+                   is_job ? PAUSE_JOB_PREFIX : PAUSE_PREFIX, settings->id);
+}
+
+struct election_request pause_lease_request(const struct pause_lease *lease,
+                                            struct agent_request_fields *fields)
+{
+    const struct pause_settings *settings = lease->settings;
+    struct election_request request = {.kind = str_of(lease->kind),
+                                       .election = str_of(lease->election),
+                                       .candidate = str_of(lease->candidate),
+                                       .priority = PAUSE_PRIORITY};
+    *fields = (struct agent_request_fields){.wait_ms = 0};
+    switch (lease->step) {
+    case PAUSE_CAMPAIGN:
+        request.op = OP_CAMPAIGN;
+        request.term_ms = settings->term_ms;
+        request.past = lease->past;
+        fields->wait_ms = lease->is_job && lease->leader[0] != '\0' && !settings->is_direct ? JOB_WAIT_MS : 0;
+        return request;
+    case PAUSE_DRAIN:
+        request.op = OP_HANDOVER;
+        request.token = lease->last_drained; /* The next leader could be another pause. */
+        request.term_ms = settings->term_ms < HANDOVER_TERM_MAX_MS ? settings->term_ms : HANDOVER_TERM_MAX_MS;
+        fields->drain_ms = settings->drain_ms;
+        return request;
+    case PAUSE_VERIFY:
+        request.op = lease->is_job ? OP_GET_CHECKPOINT : OP_INFO;
+        return request;
+    case PAUSE_RENEW:
+        request.op = OP_RENEW;
+        request.term_ms = settings->term_ms;
+        break;
+    case PAUSE_RECORD:
+        request.op = OP_SET_CHECKPOINT;
+        request.checkpoint = str_of(lease->checkpoint);
+        break;
+    default:
+        request.op = OP_RESIGN;
+        break;
+    }
+    request.token = lease->token;
+    return request;
+}
+
+static void move(struct pause_lease *lease, enum pause_step step, struct mono due)
+{
+    lease->step = step;
+    lease->due = due;
+}
+
+static void schedule_renewal(struct pause_lease *lease)
+{
+    int64_t term_ms = lease->settings->term_ms;
+    int64_t interval_ms = term_ms / 3 < RENEWAL_INTERVAL_MAX_MS ? term_ms / 3 : RENEWAL_INTERVAL_MAX_MS;
+    int64_t usable_us = term_ms * 1000 - lease_drift_us(term_ms);
+    move(lease, PAUSE_RENEW, mono_add_us(lease->valid_until, interval_ms * 1000 - usable_us));
+}
+
+static void on_campaign(struct pause_lease *lease, const struct ctl_response *response, struct mono sent)
+{
+    uint64_t token = object_token(response->json);
+    bool is_elected = response_flag(response, "elected") && token != 0;
+    job_text_set(lease->leader, sizeof lease->leader, is_elected ? "" : response_text(response, "leader"));
+    if (is_elected) {
+        lease->token = token;
+        lease->valid_until = lease_valid_until(sent, lease->settings->term_ms);
+        move(lease, PAUSE_VERIFY, sent);
+    } else if (lease->leader[0] == '\0') {
+        char block[BLOCK_TEXT_BYTES];
+        (void)error_set(&lease->error, EA_HELD, "%s", describe_block(response, block));
+    } else if (pause_id(str_of(lease->leader)).n > 0) {
+        lease->last_drained = 0;
+    } else if (lease->is_job) {
+        lease->due = mono_add_ms(sent, JOB_POLL_MS);
+    } else if (token != 0) {
+        lease->first_drained = lease->first_drained != 0 ? lease->first_drained : token;
+        lease->last_drained = token;
+        if (!lease->settings->is_direct) {
+            move(lease, PAUSE_DRAIN, sent);
+        }
+    }
+}
+
+/* Returns false if the attempt has lost its lease, but may still be running. Only a service continues such a run. */
+static bool verify_job(struct pause_lease *lease, const struct ctl_response *response)
+{
+    const struct job_attempt *attempt = &lease->record.attempt;
+    struct wall before = attempt->started;
+    bool has_record = job_record_parse(str_of(response_text(response, "value")), &lease->record);
+    /* Runners before 0.4.0 may not record their attempts. */
+    bool is_unchanged =
+        has_record && lease->record.runner != JOB_RUNNER_UNKNOWN && attempt->started.us == before.us;
+    lease->may_have_run = lease->may_have_run || (lease->is_relied_on && !is_unchanged);
+    bool may_be_running = attempt->result == JOB_RESULT_RUNNING &&
+                          lease->record.runner != JOB_RUNNER_COMMAND &&
+                          attempt->started.us != lease->yielded_to.us;
+    lease->yielded_to = attempt->started;
+    return !may_be_running;
+}
+
+static void verify_election(struct pause_lease *lease, const struct ctl_response *response)
+{
+    const char *expired = lease->first_drained != 0
+                              ? drain_expired_leader(response->json, lease->first_drained, lease->token)
+                              : NULL;
+    if (expired != NULL) {
+        job_text_set(lease->expired_leader, sizeof lease->expired_leader, expired);
+    }
+    /* The history cannot rule out another leader, because the outage may have lost its write. */
+    lease->may_have_run = lease->may_have_run || lease->is_relied_on;
+}
+
+static void on_verified(struct pause_lease *lease, const struct ctl_response *response, struct mono now)
+{
+    bool is_new = lease->token != lease->verified_token;
+    if (is_new && !lease->is_job) {
+        verify_election(lease, response);
+    } else if (is_new && !verify_job(lease, response)) {
+        lease->past = lease->token;
+        move(lease, PAUSE_YIELD, now);
+        return;
+    }
+    lease->verified_token = lease->token;
+    lease->first_drained = lease->last_drained = 0;
+    schedule_renewal(lease);
+}
+
+static enum err note_result(struct pause_lease *lease, const struct ctl_response *response)
+{
+    lease->error = (struct error)ERROR_NONE;
+    if (response->err != EA_OK) {
+        return error_set(&lease->error, EA_UNAVAILABLE, "%s", response->error.text);
+    }
+    if (response->json == NULL) { /* The status is that of a proxy. */
+        return error_set(&lease->error, EA_UNAVAILABLE, "unexpected response with HTTP status %d",
+                         response->status);
+    }
+    return response->result == EA_OK
+               ? EA_OK
+               : error_set(&lease->error, response->result, "%s", response_text(response, "message"));
+}
+
+void pause_lease_on_response(struct pause_lease *lease, const struct ctl_response *response, struct mono sent,
+                             struct mono now)
+{
+    enum err err = note_result(lease, response);
+    bool has_ended = err == EA_HELD || err == EA_NOT_FOUND;
+    lease->due = mono_add_ms(sent, POLL_MS);
+    switch (lease->step) {
+    case PAUSE_CAMPAIGN:
+        if (err == EA_OK) {
+            on_campaign(lease, response, sent);
+        }
+        break;
+    case PAUSE_DRAIN:
+        move(lease, PAUSE_CAMPAIGN, err == EA_OK ? now : lease->due);
+        break;
+    case PAUSE_VERIFY:
+        if (err == EA_OK || (err == EA_NOT_FOUND && lease->is_job)) {
+            on_verified(lease, response, now);
+        } else {
+            lease->step = PAUSE_CAMPAIGN; /* which renews the lease */
+        }
+        break;
+    case PAUSE_YIELD:
+        if (err == EA_OK || has_ended) {
+            move(lease, PAUSE_CAMPAIGN, mono_add_ms(now, JOBS_RECLAIM_MS));
+        }
+        break;
+    case PAUSE_RENEW:
+        if (err == EA_OK) {
+            lease->valid_until = lease_valid_until(sent, lease->settings->term_ms);
+            schedule_renewal(lease);
+        } else if (has_ended) {
+            lease->has_gap = true;
+            move(lease, PAUSE_CAMPAIGN, now);
+        }
+        break;
+    case PAUSE_RECORD:
+        move(lease, PAUSE_RESIGN, now);
+        break;
+    default:
+        /* An operator can have ended the lease since its last renewal. A repeated resignation proves nothing. */
+        lease->may_have_run = lease->may_have_run || (has_ended && lease->is_relied_on);
+        lease->is_relied_on = false;
+        lease->step = err_retryable(err) ? PAUSE_RESIGN : PAUSE_DONE;
+        break;
+    }
+}
+
+/* Like the end of a stored pause, this gives a delayed run time to finish before the job is overdue. */
+static bool should_record(const struct pause_lease *lease, struct wall now)
+{
+    const struct job_record *record = &lease->record;
+    return lease->is_relied_on && record->runner != JOB_RUNNER_UNKNOWN && !job_is_paused(record, now) &&
+           record->next.us <= now.us;
+}
+
+void pause_lease_release(struct pause_lease *lease, struct mono now, struct wall wall)
+{
+    if (lease->step > PAUSE_RENEW) {
+        return;
+    }
+    bool records = lease->step == PAUSE_RENEW && should_record(lease, wall);
+    if (records) {
+        lease->record.paused_until = wall;
+        job_record_format(&lease->record, lease->checkpoint);
+    }
+    if (lease->step < PAUSE_VERIFY) {
+        lease->token =
+            0; /* A handover or a failed campaign may have created a lease. The name is not used again. */
+    }
+    move(lease, records ? PAUSE_RECORD : PAUSE_RESIGN, now);
+}
+
+bool pause_lease_is_held(const struct pause_lease *lease, struct mono now)
+{
+    return lease->step == PAUSE_RENEW && mono_before(now, lease->valid_until);
+}
+
+uint64_t pause_lease_challenged_token(const struct pause_lease *lease, struct mono now)
+{
+    if (lease->step == PAUSE_CAMPAIGN && lease->last_drained != 0) {
+        return lease->last_drained;
+    }
+    /* After an outage, a handover from the pause's own lease keeps the replicas from winning the vacancy. */
+    bool is_lost = lease->step == PAUSE_RENEW ? !pause_lease_is_held(lease, now)
+                                              : lease->step == PAUSE_CAMPAIGN && lease->leader[0] == '\0';
+    return is_lost && lease->token == lease->verified_token ? lease->token : 0;
+}

@@ -1,0 +1,76 @@
+/*
+ * The state machine with which `electctl pause` acquires, holds and releases the lease of one election (../DESIGN.md).
+ * It performs no I/O. The caller owns the struct, and has at most one request in flight for it.
+ */
+#pragma once
+
+#include "core/names.h"
+#include "electctl/request.h"
+#include "jobs/record.h"
+
+struct pause_settings {
+    const char *id; /* see pause_id() */
+    int32_t term_ms;
+    int32_t drain_ms;
+    bool is_direct; /* A store has no drain operation, so the pause sends the peer messages itself. */
+};
+
+/* Each step is named after its request. */
+enum pause_step {
+    PAUSE_CAMPAIGN, /* also finds the leader, and adopts a lease that was handed over */
+    PAUSE_DRAIN,
+    PAUSE_VERIFY, /* reads the history or the job's record, to check that the work has stopped */
+    PAUSE_YIELD,  /* resigns, so that a job's runner can take its lease back */
+    PAUSE_RENEW,
+    PAUSE_RECORD, /* stores the end of the pause in a job's record */
+    PAUSE_RESIGN,
+    PAUSE_DONE
+};
+
+struct pause_lease {
+    const struct pause_settings *settings;
+    char kind[KIND_BYTES_MAX + 1];
+    char election[NAME_BYTES_MAX + 1];
+    char candidate[NAME_BYTES_MAX + 1];
+    bool is_job;
+
+    enum pause_step step;
+    struct mono due; /* when to send the step's request */
+    uint64_t token;  /* of the last lease that the pause has won, or 0 */
+    uint64_t verified_token;
+    uint64_t past;
+    struct mono valid_until;
+    char leader[NAME_BYTES_MAX + 1]; /* the other candidate that the last campaign found, or "" */
+    uint64_t first_drained;          /* the range of fencing tokens that are being drained, or 0 */
+    uint64_t last_drained;
+    struct job_record record;
+    struct wall yielded_to; /* the start of the attempt whose runner has had its chance */
+    char checkpoint[JOB_RECORD_BYTES];
+
+    bool is_relied_on; /* set by the caller once the pause is in effect */
+    bool has_gap;      /* The lease is new or was lost. The caller reports and clears this. */
+    bool is_gap_reported;
+    bool may_have_run;
+    char expired_leader[NAME_BYTES_MAX + 1]; /* a leader that did not confirm its stop, or "" */
+    struct error error;                      /* of the last request */
+};
+
+void pause_lease_init(struct pause_lease *lease, const struct pause_settings *settings,
+                      struct election_name name, bool is_job);
+
+/* Returns the request of the current step. Its strings point into `lease`. */
+struct election_request pause_lease_request(const struct pause_lease *lease,
+                                            struct agent_request_fields *fields);
+
+/* Applies the response to the request that was sent at `sent`. */
+void pause_lease_on_response(struct pause_lease *lease, const struct ctl_response *response, struct mono sent,
+                             struct mono now);
+
+/* Begins to release the lease, unless that has begun already. No request may be in flight. */
+void pause_lease_release(struct pause_lease *lease, struct mono now, struct wall wall);
+
+/* Whether the work has stopped and cannot start. */
+bool pause_lease_is_held(const struct pause_lease *lease, struct mono now);
+
+/* Returns the fencing token for which a direct pause must announce a handover, or 0. */
+uint64_t pause_lease_challenged_token(const struct pause_lease *lease, struct mono now);

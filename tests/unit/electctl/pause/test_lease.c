@@ -1,0 +1,158 @@
+/* The decisions of `electctl pause` for one election. In a response, ' stands for ", and ` for \". */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/mem.h"
+#include "electctl/pause/lease.h"
+
+/* A request that the lease must send, and its response. Without a response, the step is one of the events below. */
+struct scripted_step {
+    enum election_op op;
+    enum err result;
+    const char *json;
+    char event;
+};
+
+#define STEP(op, result, json) {OP_##op, EA_##result, json}
+#define START                  {.event = 's'}
+#define RELEASE                {.event = 'r'}
+#define LAPSE                  {.event = 'l'}
+#define WON(token)             STEP(CAMPAIGN, OK, "{'elected':true,'token':'" #token "'}")
+#define LOST(leader, token)    STEP(CAMPAIGN, OK, "{'leader':'" leader "','token':'" #token "'}")
+#define HISTORY(action, token) \
+    STEP(INFO, OK, "{'events':[{'action':'" action "','leader':'a','token':'" #token "'}]}")
+#define PAUSED WON(9), HISTORY("elected", 9), START
+#define RECORD(members) \
+    STEP(GET_CHECKPOINT, OK, "{'value':'{`job`:{`due_at`:`2026-01-01T00:00:00Z`" members "}}'}")
+#define SERVICE         ",`runner`:`service`"
+#define ATTEMPT(result) ",`attempt`:{`result`:`" result "`,`started_at`:`2026-01-01T00:00:00Z`}"
+#define FUTURE(member)  ",`" member "`:`2040-01-01T00:00:00Z`"
+#define RESIGNED        STEP(RESIGN, OK, "{}")
+#define ENDED           STEP(RENEW, NOT_FOUND, "{}")
+
+enum { HELD = 1, RAN = 2, EXPIRED = 4, DONE = 8 };
+
+struct lease_row {
+    struct scripted_step steps[10];
+    unsigned state;
+    uint64_t challenged_token;
+};
+
+static void take_step(struct pause_lease *lease, const struct scripted_step *step, struct mono *now)
+{
+    struct agent_request_fields fields;
+    struct buf text = BUF_EMPTY;
+    if (step->event == 's') {
+        lease->is_relied_on = true;
+    } else if (step->event == 'l') {
+        *now = lease->valid_until;
+    } else if (step->event == 'r') {
+        pause_lease_release(lease, *now, (struct wall){INT64_C(1800000000000000)});
+    } else {
+        assert_int_equal(pause_lease_request(lease, &fields).op, step->op);
+        for (const char *at = step->json; *at != '\0'; at++) {
+            buf_add_str(&text, *at == '\'' ? STR("\"") : *at == '`' ? STR("\\\"") : str_from(at, 1));
+        }
+        struct ctl_response response = {
+            .result = step->result, .text = text, .json = json_loadb(text.p, text.n, 0, NULL)};
+        *now = mono_max(*now, lease->due);
+        pause_lease_on_response(lease, &response, *now, *now);
+        response_fini(&response);
+    }
+}
+
+static void check(const struct lease_row *rows, size_t n, bool is_direct, bool is_job)
+{
+    const struct pause_settings settings = {
+        .id = "h.00000001", .term_ms = 15000, .drain_ms = 60000, .is_direct = is_direct};
+    for (size_t i = 0; i < n; i++) {
+        struct pause_lease lease;
+        struct mono now = {1};
+        pause_lease_init(&lease, &settings, (struct election_name){STR("k"), STR("e")}, is_job);
+        for (const struct scripted_step *step = rows[i].steps; step->json != NULL || step->event != 0;
+             step++) {
+            take_step(&lease, step, &now);
+        }
+        int state = pause_lease_is_held(&lease, now) * HELD + lease.may_have_run * RAN +
+                    (lease.expired_leader[0] != '\0') * EXPIRED + (lease.step == PAUSE_DONE) * DONE;
+        if (state != (int)rows[i].state ||
+            pause_lease_challenged_token(&lease, now) != rows[i].challenged_token) {
+            fail_msg("row %zu ends in state %d", i, state);
+        }
+    }
+}
+
+static void an_election_is_held_once_its_leader_has_stopped(void **state)
+{
+    static const struct lease_row direct[] = {
+        {{WON(9)}, 0},
+        {{WON(9), HISTORY("expired", 7)}, HELD},
+        {{WON(9), STEP(INFO, UNAVAILABLE, "{}"), WON(9), HISTORY("elected", 9)}, HELD},
+        {{LOST("a", 7)}, 0, 7},
+        {{LOST("a", 7), LOST("", 0)}, 0, 7},
+        {{LOST("a", 7), LOST("electctl/pause@i.00000002", 8)}, 0},
+        {{LOST("a", 7), WON(9), HISTORY("resigned", 7)}, HELD},
+        {{LOST("a", 7), LOST("b", 8), WON(9), HISTORY("expired", 7)}, HELD | EXPIRED},
+        {{LOST("a", 7), RELEASE, STEP(RESIGN, NOT_FOUND, "{}")}, DONE},
+    };
+    static const struct lease_row at_agent[] = {
+        {{LOST("a", 7), STEP(HANDOVER, HELD, "{}"), LOST("b", 8), STEP(HANDOVER, OK, "{}"), WON(9),
+          HISTORY("resigned", 8)},
+         HELD},
+        {{LOST("electctl/pause@i.00000002", 8), WON(9)}, 0},
+    };
+    check(direct, ARRAY_LENGTH(direct), true, false);
+    check(at_agent, ARRAY_LENGTH(at_agent), false, false);
+}
+
+static void work_may_have_run_unless_the_token_is_the_same(void **state)
+{
+    static const struct lease_row rows[] = {
+        {{PAUSED, STEP(RENEW, UNAVAILABLE, "{}")}, HELD},
+        {{PAUSED, STEP(RENEW, NOT_FOUND, "<html>")}, HELD},
+        {{PAUSED, LAPSE}, 0, 9},
+        {{PAUSED, LAPSE, STEP(RENEW, OK, "{}")}, HELD},
+        {{PAUSED, ENDED}, 0, 9},
+        {{PAUSED, STEP(RENEW, HELD, "{}"), WON(9), HISTORY("elected", 9)}, HELD},
+        {{PAUSED, ENDED, WON(10), HISTORY("expired", 9)}, HELD | RAN},
+        {{PAUSED, RELEASE, RESIGNED}, DONE},
+        {{PAUSED, RELEASE, STEP(RESIGN, NOT_FOUND, "{}")}, DONE | RAN},
+        {{PAUSED, RELEASE, STEP(RESIGN, UNAVAILABLE, "{}"), STEP(RESIGN, NOT_FOUND, "{}")}, DONE},
+    };
+    check(rows, ARRAY_LENGTH(rows), true, false);
+}
+
+static void a_job_finishes_and_keeps_its_own_pause(void **state)
+{
+    static const struct lease_row rows[] = {
+        {{LOST("a", 7), WON(9), RECORD(SERVICE ATTEMPT("succeeded"))}, HELD},
+        {{WON(9), RECORD(",`runner`:`command`" ATTEMPT("running"))}, HELD},
+        {{WON(9), RECORD(SERVICE ATTEMPT("running")), RESIGNED}, 0},
+        {{WON(9), RECORD(SERVICE ATTEMPT("running")), RESIGNED, WON(10), RECORD(SERVICE ATTEMPT("running"))},
+         HELD},
+        {{START, WON(9), RECORD(SERVICE)}, HELD},
+        {{START, WON(9), RECORD("")}, HELD | RAN},
+        {{START, WON(9), STEP(GET_CHECKPOINT, NOT_FOUND, "{}")}, HELD | RAN},
+        {{WON(9), RECORD(SERVICE), START, ENDED, WON(10), RECORD(SERVICE ATTEMPT("failed"))}, HELD | RAN},
+        {{WON(9), RECORD(SERVICE), START, RELEASE, STEP(SET_CHECKPOINT, UNAVAILABLE, "{}"), RESIGNED}, DONE},
+        {{WON(9), RECORD(SERVICE), RELEASE, RESIGNED}, DONE},
+        {{WON(9), RECORD(""), START, RELEASE, RESIGNED}, DONE},
+        {{WON(9), RECORD(SERVICE FUTURE("next_at")), START, RELEASE, RESIGNED}, DONE},
+        {{WON(9), RECORD(SERVICE FUTURE("paused_until")), START, RELEASE, RESIGNED}, DONE},
+    };
+    check(rows, ARRAY_LENGTH(rows), false, true);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(an_election_is_held_once_its_leader_has_stopped),
+        cmocka_unit_test(work_may_have_run_unless_the_token_is_the_same),
+        cmocka_unit_test(a_job_finishes_and_keeps_its_own_pause),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
