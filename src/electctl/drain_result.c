@@ -1,5 +1,6 @@
 #include "electctl/drain_result.h"
 
+#include "core/pause_name.h"
 #include "electctl/request.h"
 
 const char *drain_expired_leader(const json_t *info, uint64_t first, uint64_t successor)
@@ -9,7 +10,8 @@ const char *drain_expired_leader(const json_t *info, uint64_t first, uint64_t su
     json_array_foreach(json_object_get(info, "events"), i, event)
     {
         uint64_t token = object_token(event);
-        if (strcmp(object_text(event, "action"), "expired") == 0 && token >= first && token < successor) {
+        if (strcmp(object_text(event, "action"), "expired") == 0 && token >= first && token < successor &&
+            pause_id(str_of(object_text(event, "leader"))).n == 0) {
             return object_text(event, "leader");
         }
     }

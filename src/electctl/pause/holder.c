@@ -13,7 +13,7 @@
 enum pause_class { CLASS_URGENT, CLASS_ORDINARY, CLASS_WAITING, CLASS_COUNT };
 
 /* Each request to an agent needs a connection. */
-static const unsigned agent_limits[CLASS_COUNT] = {16, 8, 512};
+static const unsigned agent_limits[CLASS_COUNT] = {64, 64, 512};
 #define STORE_LIMIT 256
 
 struct pause_queue {
@@ -104,6 +104,8 @@ static void on_store_result(struct election_request *request)
     complete(entry, &response);
 }
 
+static void send_queued(struct loop *loop, struct loop_timer *timer);
+
 static void on_agent_response(struct http_request *request)
 {
     struct pause_entry *entry = request->user;
@@ -114,6 +116,8 @@ static void on_agent_response(struct http_request *request)
         http_client_avoid(entry->holder->session->agent.client, request);
     }
     complete(entry, &response);
+    /* The client keeps few idle connections, so use this one before the next response arrives. */
+    send_queued(entry->holder->loop, &entry->holder->send_timer);
 }
 
 static void send_request(struct pause_entry *entry)

@@ -97,6 +97,9 @@ static void an_election_is_held_once_its_leader_has_stopped(void **state)
         {{LOST("a", 7), LOST("electctl/pause@i.00000002", 8)}, 0},
         {{LOST("a", 7), WON(9), HISTORY("resigned", 7)}, HELD},
         {{LOST("a", 7), LOST("b", 8), WON(9), HISTORY("expired", 7)}, HELD | EXPIRED},
+        {{LOST("a", 7), WON(9),
+          STEP(INFO, OK, "{'events':[{'action':'expired','leader':'electctl/pause@h','token':'8'}]}")},
+         HELD},
         {{LOST("a", 7), RELEASE, STEP(RESIGN, NOT_FOUND, "{}")}, DONE},
     };
     static const struct lease_row at_agent[] = {
