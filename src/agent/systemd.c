@@ -116,7 +116,8 @@ static void poll_readiness(struct loop *loop, struct loop_timer *timer)
     struct agent *agent = CONTAINER_OF(timer, struct agent, ready_timer);
     struct store_status status;
     store_status(agent->store, &status);
-    if (agent->n_passed > 0 && !api_store_ready(agent->api) && !status.permanent &&
+    bool is_ready = api_store_ready(agent->api) && !(agent->private_port != NULL && status.connecting);
+    if (agent->n_passed > 0 && !is_ready && !status.permanent &&
         mono_before(loop_now(loop), agent->ready_deadline)) {
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), READY_POLL_MS));
         return;

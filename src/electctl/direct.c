@@ -498,6 +498,8 @@ enum err direct_open(struct direct **out, const struct invocation *invocation,
         err = connect_store(direct, access != DIRECT_WRITE || is_postgres, error);
     }
     if (err == EA_OK && !is_postgres) {
+        while (!is_reader && direct->status.connecting && wait_for_status(direct, CONNECT_POLL_MS)) {
+        }
         wait_for_id(direct);
     } else if (err == EA_OK && !is_reader) {
         err = reopen_for_writing(direct, access, error);

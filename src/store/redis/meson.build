@@ -94,6 +94,7 @@ store_redis_lib = static_library(
     'worker/redirect.c',
     'worker/scan.c',
     'worker/server.c',
+    'worker/startup.c',
     'worker/write_probe.c',
   ),
   redis_scripts,

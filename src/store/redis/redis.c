@@ -24,8 +24,9 @@
 #include "store/redis/request.h"
 #include "store/redis/topology/topology.h"
 #include "store/redis/worker/health.h"
+#include "store/redis/worker/startup.h"
 
-/* The maximum time that closing the store waits for incomplete operations to be rolled back on the nodes. */
+/* The maximum time that closing the store waits for rollbacks, and for writes to the slower nodes. */
 #define CLOSE_TIMEOUT_US INT64_C(500000)
 #define STEP_PAUSE_NS    200000
 /*
@@ -90,6 +91,7 @@ static bool shard_is_up(struct store *store, unsigned index, struct str kind, st
 static void status(struct store *store, struct store_status *out)
 {
     health_status(redis_of(store), out);
+    out->connecting = redis_of(store)->workers_connecting > 0;
     redis_store_id_get(redis_of(store), out);
 }
 
@@ -285,6 +287,7 @@ static void open_worker(struct redis_worker *worker)
 {
     worker->open = true;
     worker->store->topology->open(worker);
+    redis_startup_begin(worker);
     if (worker->index == 0) {
         redis_store_id_start(worker->store);
     }
@@ -432,9 +435,24 @@ static enum err open_store(struct store **out, const struct store_options *optio
 
 /* --- Closing --- */
 
+/* A checkpoint or option is written outside the quorum protocol, and its request completes with a majority. */
+static bool awaits_replies(const struct redis_worker *worker)
+{
+    for (const struct redis_server *server = worker_next_server(worker, NULL); server != NULL;
+         server = worker_next_server(worker, server)) {
+        if (conn_is_ready(&server->conn) && server->conn.calls.head != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool is_idle(const struct redis_store *self)
 {
     for (unsigned i = 0; i < self->n_workers; i++) {
+        if (self->deployment.n_nodes > 1 && awaits_replies(&self->workers[i])) {
+            return false;
+        }
         for (unsigned j = 0; j < self->groups; j++) {
             const struct redis_group *group = self->workers[i].groups[j];
             if (group != NULL && !quorum_idle(group->quorum)) {
@@ -520,6 +538,7 @@ static void close_store(struct store *store)
     uv_mutex_unlock(&self->lock);
     for (unsigned i = 0; i < self->n_workers; i++) {
         redis_requests_restart_deferred(&self->workers[i]);
+        redis_startup_stop(&self->workers[i]);
         redis_lists_close(&self->workers[i]);
     }
     redis_store_id_stop(self);

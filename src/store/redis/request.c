@@ -14,6 +14,7 @@
 #include "store/redis/events/pubsub.h"
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/worker/health.h"
+#include "store/redis/worker/startup.h"
 
 /* the maximum time that requests wait for the store to subscribe to leader changes */
 #define DEFER_MAX_MS  1000
@@ -99,7 +100,7 @@ static void poll_deferred(struct loop *loop, struct loop_timer *timer)
 /*
  * Defers a request until the store has first subscribed to the pub/sub channel for leader changes. Otherwise
  * an observer could read the current leader and then miss the next change. Deferred requests keep their
- * order.
+ * order. The first use of a cluster slot can defer a request too (worker/startup.h).
  */
 static enum step_result wait_for_subscription(struct redis_request *self)
 {
@@ -107,7 +108,8 @@ static enum step_result wait_for_subscription(struct redis_request *self)
     struct mono now = loop_now(worker->loop);
     bool subscribing = atomic_load_explicit(&worker->store->events_subscribed, memory_order_relaxed) &&
                        !atomic_load_explicit(&worker->store->subscribed, memory_order_acquire);
-    if ((!subscribing && worker->deferred.head == NULL) || !mono_before(now, self->copy.deadline)) {
+    bool must_wait = subscribing || redis_startup_delays(worker, &self->copy);
+    if ((!must_wait && worker->deferred.head == NULL) || !mono_before(now, self->copy.deadline)) {
         return STEP_NEXT;
     }
     if (worker->deferred_until.us == 0) {

@@ -5,6 +5,7 @@
 #include "agent/internal.h"
 
 static bool is_store_ready;
+static bool is_store_connecting;
 static bool is_failure_permanent;
 
 /* The linker substitutes these functions. Their calls appear in the fixture's log. */
@@ -30,7 +31,7 @@ bool fake_ready(struct api *api)
 void fake_status(struct store *store, struct store_status *out) __asm__("__wrap_store_status");
 void fake_status(struct store *store, struct store_status *out)
 {
-    *out = (struct store_status){.permanent = is_failure_permanent};
+    *out = (struct store_status){.permanent = is_failure_permanent, .connecting = is_store_connecting};
 }
 
 static void passed_sockets_wait_for_the_store_for_10_seconds(void **state)
@@ -58,6 +59,25 @@ static void passed_sockets_wait_for_the_store_for_10_seconds(void **state)
         assert_row(i, count_logged("READY=1") == rows[i].is_ready);
         assert_row(i, count_logged("accept") == 2 * rows[i].n_passed * rows[i].is_ready);
         loop_timer_stop(fixture.loop, &agent.ready_timer);
+        fixture_fini();
+    }
+}
+
+static void only_a_private_agent_waits_for_the_slower_nodes(void **state)
+{
+    for (unsigned is_private = 0; is_private <= 1; is_private++) {
+        fixture_init();
+        struct private_port port = {.fd = -1};
+        struct agent_worker worker = {.loop = fixture.loop};
+        struct agent agent = {
+            .workers = &worker, .n_workers = 1, .n_passed = 1, .private_port = is_private ? &port : NULL};
+        is_store_ready = is_store_connecting = true;
+        is_failure_permanent = false;
+        agent_accept_when_ready(&agent);
+        assert_row(is_private, count_logged("accept") == 1 - is_private);
+        is_store_connecting = false;
+        advance_ms(10);
+        assert_row(is_private, count_logged("accept") == 1);
         fixture_fini();
     }
 }
@@ -115,6 +135,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(passed_sockets_wait_for_the_store_for_10_seconds),
+        cmocka_unit_test(only_a_private_agent_waits_for_the_slower_nodes),
         cmocka_unit_test(a_passed_socket_must_match_a_listener),
         cmocka_unit_test(a_hung_worker_stops_the_keepalives),
     };

@@ -91,6 +91,8 @@ struct redis_worker {
     uint64_t agent; /* a random ID, because the quorum protocol treats each worker as a separate agent */
     struct loop_message start;
     bool open; /* true once the key layout is known and the servers and groups exist */
+    struct loop_timer startup_timer;
+    struct mono startup_until;
 
     /* Outside cluster mode, the servers are in this array, at index node * shards + shard. */
     struct redis_server **servers;
@@ -176,7 +178,8 @@ struct redis_store {
     bool has_opened; /* the store's user can receive callbacks */
     /* The store is up without a quorum, because it has no layout yet. See redis_options.waits_for_layout. */
     atomic_bool is_empty;
-    atomic_uint pending_starts; /* the number of workers that have not processed their start message */
+    atomic_uint pending_starts;     /* the number of workers that have not processed their start message */
+    atomic_uint workers_connecting; /* see startup.h */
 
     uv_mutex_t lock; /* guards the next three fields */
     struct redis_health health[REDIS_NODES_MAX * REDIS_SERVERS_MAX];
