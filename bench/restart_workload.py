@@ -143,6 +143,7 @@ class Workload(contextlib.AbstractContextManager):
         self.probes: list[float] = []  # the times at which the probe was elected
         self.lost: list[str] = []  # the election of each lease that a service has lost
         self.overlaps: set[str] = set()  # the elections that had two leaders
+        self.stall_s = 0.0  # the longest time that the probe woke up late
 
     def start(self) -> None:
         self.pause("paused")
@@ -234,7 +235,10 @@ class Workload(contextlib.AbstractContextManager):
 
     def probe(self) -> None:
         candidate, names = self.candidate("", PROBE_TERM_S), (f"probe-{i}" for i in itertools.count())
-        while not self.stopped.wait(PROBE_INTERVAL_S):
+        while not self.stopped.is_set():
+            due = now() + PROBE_INTERVAL_S
+            time.sleep(PROBE_INTERVAL_S)
+            self.stall_s = max(self.stall_s, now() - due)
             candidate.election = next(names)
             with contextlib.suppress(Unavailable):
                 if candidate.campaign():

@@ -37,6 +37,7 @@ OTHER_KEYS = 1_000_000
 OTHER_KEYS_ROUND_TRIP_S = 0.002
 FILL_BATCH = 10_000
 WARM_UP_S = 10
+STALL_MAX_S = 0.5
 ROW_INTERVAL_S = 1.5  # keeps concurrent rows from starting all their processes at once
 
 
@@ -237,6 +238,8 @@ def measure(row: Row, options: argparse.Namespace) -> tuple[list[str], bool]:
         forbidden, allowed = (0, len(workload.overlaps)) if row.allows_overlap else (len(workload.overlaps), 0)
         gaps = [longest_gap(workload.probes, start, end) for start in (restarted, began)]
         print(f"{row}: {gaps[0]} s; lost {sorted(workload.lost)}; overlaps {sorted(workload.overlaps)}", file=sys.stderr)
+        if workload.stall_s > STALL_MAX_S:
+            print(f"{row}: unreliable result: the workload stalled for {workload.stall_s:.1f} s; use an idle machine or a lower --parallel", file=sys.stderr)
         return [*gaps, *map(str, (len(workload.lost), forbidden, allowed))], forbidden > 0
 
 
