@@ -10,6 +10,7 @@ import dataclasses
 import fnmatch
 import functools
 import itertools
+import multiprocessing
 import pathlib
 import random
 import signal
@@ -21,8 +22,8 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from common import BUILD, print_table, require_optimized, wait_for
-from deployments import TIMEOUT_S, Etcd, OnRedis, etcd_messages
-from harness.ports import is_listening
+from deployments import TIMEOUT_S, Etcd, OnRedis
+from harness.ports import BLOCK, is_listening, reserve_block
 from harness.program import allow_exit
 from harness.redis import RedisError
 from harness.slow_link import SlowLink
@@ -244,6 +245,8 @@ def measure(row: Row, options: argparse.Namespace) -> tuple[list[str], bool]:
 
 
 def try_measure(row: Row, options: argparse.Namespace) -> tuple[list[str], bool]:
+    # The rows' processes have inherited one block of ports, so each starts in its own part.
+    next(port for port in reserve_block() if port % BLOCK == ROWS.index(row) * (BLOCK // len(ROWS)))
     try:
         return measure(row, options)
     except Exception:  # the other rows are still worth their minutes
@@ -268,13 +271,14 @@ def main() -> int:
     if options.parallel < 1:
         parser.error(f"--parallel: must be at least 1, got {options.parallel}")
     require_optimized(options.build)
-    etcd_messages()  # not thread-safe
 
     def matches(row: Row, patterns: list[str]) -> bool:
         return any(map(functools.partial(fnmatch.fnmatch, str(row)), patterns))
 
     rows, futures = [row for row in ROWS if matches(row, options.only) and not matches(row, options.skip)], {}
-    with concurrent.futures.ThreadPoolExecutor(options.parallel) as pool:
+    reserve_block()
+    # In one process, the hundreds of candidates would stall each other at the interpreter's lock.
+    with concurrent.futures.ProcessPoolExecutor(min(options.parallel, len(ROWS)), multiprocessing.get_context("fork")) as pool:
         for row in rows:
             if not row.needs_cpu:
                 futures[row] = pool.submit(try_measure, row, options)
