@@ -225,6 +225,8 @@ def partition(scene: Scene) -> None:
 
 def empty_store(scene: Scene) -> None:
     """A library's job outlasts the outage, and the other replica wins its lease first."""
+    if scene.patient:
+        scene.schedule = "@every 2s"  # without a record, replica b runs only the times after its own start
     scene.start()
     scene.let_stop(but=["job"] if scene.patient else [])
     scene.store.kill()
