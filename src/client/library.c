@@ -456,7 +456,7 @@ enum election_error election_step_down(struct election *e)
 enum election_error election_hand_over(struct election *e, const char *node_id)
 {
     struct str node = str_of(node_id);
-    if (e == NULL || node.n >= ELECTION_NAME_BYTES || name_check("node_id", node, NULL) != EA_OK) {
+    if (e == NULL || node.n >= ELECTION_NAME_BYTES || name_check_holder("node_id", node, NULL) != EA_OK) {
         return ELECTION_INVALID;
     }
     return request_step_down(e, node_id);

@@ -44,7 +44,8 @@ static enum err load_node_id(struct election_settings *out, const struct electio
         }
         node = host;
     }
-    return load_name(out->node_id, "node_id", node, ELECTION_NAME_BYTES - 1, error);
+    enum err err = load_name(out->node_id, "node_id", node, ELECTION_NAME_BYTES - 1, error);
+    return err == EA_OK ? name_check_holder("node_id", str_of(node), error) : err;
 }
 
 static enum err load_names(struct election_settings *out, const struct election_config *config,

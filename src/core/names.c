@@ -36,6 +36,15 @@ enum err name_check(const char *field, struct str name, struct error *error)
     return EA_OK;
 }
 
+enum err name_check_holder(const char *field, struct str name, struct error *error)
+{
+    if (str_eq(name, STR(NAME_DISPUTED))) {
+        return error_set(error, EA_INVALID, "%s: \"" NAME_DISPUTED "\" is reserved; choose another name",
+                         field);
+    }
+    return name_check(field, name, error);
+}
+
 static enum err check_bounds(const char *field, int64_t v, int64_t min, int64_t max, const char *unit,
                              struct error *error)
 {

@@ -18,6 +18,12 @@
 #define KIND_DEFAULT       "default"
 
 /*
+ * The holder of the lease that blocks an election whose Redis nodes disagreed after a restart. It is a valid
+ * name, so that every release obeys that lease. It is stored data, and repair.lua has it too.
+ */
+#define NAME_DISPUTED "election-agent:disputed"
+
+/*
  * Checks that a kind has 1 to 63 characters from A-Z a-z 0-9 . _ -. The caller must replace an empty kind
  * with KIND_DEFAULT first.
  */
@@ -28,6 +34,9 @@ enum err name_check_kind(struct str kind, struct error *error) EA_MUST_CHECK;
  * names it in the error message.
  */
 enum err name_check(const char *field, struct str name, struct error *error) EA_MUST_CHECK;
+
+/* Like name_check(), for a name that is to hold a lease. It also rejects NAME_DISPUTED. */
+enum err name_check_holder(const char *field, struct str name, struct error *error) EA_MUST_CHECK;
 
 /*
  * Returns a candidate's name without the random suffix that the client libraries append: a dot and at least 6

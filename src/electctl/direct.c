@@ -231,7 +231,7 @@ static void drain(struct direct *direct, const struct election_request *handover
  */
 static enum err check_handover(const struct election_request *request, struct error *error)
 {
-    enum err err = name_check("leader", request->candidate, error);
+    enum err err = name_check_holder("leader", request->candidate, error);
     if (err == EA_OK && request->from.n > 0) {
         err = name_check("--from", request->from, error);
     }

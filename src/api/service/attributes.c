@@ -72,7 +72,7 @@ static enum err check_checkpoint(const struct election_request *request, struct 
     if (request->token >= HLC_LIMIT) {
         return error_set(error, EA_INVALID, "token: must be below 2^53");
     }
-    return name_check("leader", request->candidate, error);
+    return name_check_holder("leader", request->candidate, error);
 }
 
 static void submit(struct election_request *request)

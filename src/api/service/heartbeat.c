@@ -139,7 +139,7 @@ static enum err validate(struct election_heartbeat *request, const PB(BeatReques
     request->max_age_us = (int64_t)in->live * 1000;
     if (name_check_kind(request->kind, error) != EA_OK ||
         name_check("election", request->election, error) != EA_OK ||
-        name_check("candidate", request->candidate, error) != EA_OK ||
+        name_check_holder("candidate", request->candidate, error) != EA_OK ||
         range_check("priority", request->priority, 0, PRIORITY_MAX, error) != EA_OK) {
         return error->code;
     }
