@@ -214,12 +214,19 @@ void compare_scan(struct script_test *test)
 
 /* --- Stored state --- */
 
+static void add_name(struct buf *out, uint8_t name)
+{
+    char letter = name_letter(name);
+    buf_add_str(out, letter_name(&letter));
+}
+
 static void add_grant_line(struct buf *out, uint8_t name, struct quorum_claim claim, bool claimed,
                            uint64_t old_fence)
 {
     char owner[WIRE_OWNER_BYTES + 1];
     wire_owner_write(claim.owner, owner);
-    buf_format(out, "%" PRIu64 " %s %c", claim.token, owner, name_letter(name));
+    buf_format(out, "%" PRIu64 " %s ", claim.token, owner);
+    add_name(out, name);
     if (claimed) {
         buf_format(out, "\n^%" PRIu64, old_fence);
     }
@@ -234,7 +241,9 @@ static void add_grant(struct buf *out, const struct tenure_key *grant)
         if (old->name == NOBODY) {
             buf_add_str(out, STR("\n-"));
         } else {
-            buf_format(out, "\n%" PRId64 " 1\n%c", old->expires_ms, name_letter(old->name));
+            char letter = name_letter(old->name);
+            buf_format(out, "\n%" PRId64 " %zu\n", old->expires_ms, letter_name(&letter).n);
+            add_name(out, old->name);
         }
         if (old->claim.token != 0) {
             add_grant_line(out, old->name, old->claim, old->claimed, old->old_fence);
@@ -247,7 +256,7 @@ static void add_key(struct buf *out, const struct keys *keys, enum redis_key whi
 {
     int64_t expires_ms = 0;
     if (which == REDIS_KEY_LEASE && keys->lease != NOBODY) {
-        buf_format(out, "%c", name_letter(keys->lease));
+        add_name(out, keys->lease);
         expires_ms = keys->lease_expires_ms;
     } else if (which == REDIS_KEY_GRANT && keys->grant.exists) {
         add_grant(out, &keys->grant);

@@ -143,7 +143,7 @@ static void write_foreign(struct script_test *test, uint8_t election)
                   term_ms);
         (void)node_foreign_step(sim, 0, election, 2, name, term_ms);
         (void)connection_call(test,
-                              RESP_ARGV(STR("SET"), key, str_from(&letter, 1), STR("PX"), RESP_I64(term_ms)));
+                              RESP_ARGV(STR("SET"), key, letter_name(&letter), STR("PX"), RESP_I64(term_ms)));
     }
 }
 

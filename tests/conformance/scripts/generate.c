@@ -174,6 +174,9 @@ static void generate_election_command(struct script_test *test, struct script_co
         flight->copy.verb = QUORUM_UNDO_HANDOVER; /* the model cannot store a longer chain */
     }
     flight->candidate = holder_or_other(test, keys, 75);
+    if (flight->copy.verb == QUORUM_REPAIR && chance(test, 15)) {
+        flight->candidate = DISPUTED;
+    }
     flight->copy.term_ms = generate_term_ms(test);
     flight->copy.wall.us = now_us(test);
     flight->copy.priority = (int32_t)below(test, 3);
@@ -183,8 +186,8 @@ static void generate_election_command(struct script_test *test, struct script_co
     command->names = (struct quorum_names){
         .kind = STR("default"),
         .election = election_name(flight->election),
-        .candidate = str_from(&command->candidate, 1),
-        .from = str_from(&command->from, flight->from != NOBODY ? 1 : 0),
+        .candidate = letter_name(&command->candidate),
+        .from = flight->from != NOBODY ? letter_name(&command->from) : STR(""),
     };
     flight->copy.names = &command->names;
 }

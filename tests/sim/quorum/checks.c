@@ -203,8 +203,9 @@ static void check_promise_kept(struct qsim *sim, const struct ask *ask)
                   sim->now < client->until && sim->now >= client->uncovered_until &&
                   (question->token == 0 || question->token == client->token);
     bool taken = ask->result.err == EA_NOT_FOUND || ask->result.err == EA_HELD;
-    if (speaks && taken && client->since <= ask->submitted && !checks_uncovered(sim, question->election) &&
-        !sim->weather.twins && !sim->weather.foreign) {
+    bool is_blocked = client->token < sim->facts[question->election].blocked_below;
+    if (speaks && taken && !is_blocked && client->since <= ask->submitted &&
+        !checks_uncovered(sim, question->election) && !sim->weather.twins && !sim->weather.foreign) {
         trace_fail(sim->trace, "check_promise_kept", "%c still led with %" PRIu64 " and is told: %s",
                    name_letter(client->name), client->token, err_text(ask->result.err));
     }
@@ -222,7 +223,7 @@ static void check_reads_are_true(struct qsim *sim, const struct ask *ask)
     }
     bool other =
         ask->result.err == EA_NOT_FOUND || (ask->result.err == EA_OK && ask->result.leader != leader->name);
-    if (other) {
+    if (other && ask->result.leader != DISPUTED) {
         trace_fail(sim->trace, "check_reads_are_true", "%c leads, and a read says %c",
                    name_letter(leader->name), name_letter(ask->result.leader));
     }
@@ -339,7 +340,7 @@ static void check_loss(struct qsim *sim, const struct ask *ask)
         trace_fail(sim->trace, "check_loss", "%c has lost against %c", name_letter(ask->question.candidate),
                    name_letter(ask->result.leader));
     }
-    if (ask->result.leader >= FOREIGN && ask->result.token != 0) {
+    if (ask->result.leader >= FOREIGN && ask->result.leader != DISPUTED && ask->result.token != 0) {
         trace_fail(sim->trace, "check_foreign_token", "a foreign tenure with token %" PRIu64,
                    ask->result.token);
     }
@@ -373,7 +374,8 @@ void check_answer(struct qsim *sim, struct ask *ask)
 /* Nothing is placed for longer than the node's max_term allows to wait for (scenario 9). */
 void check_placed(struct qsim *sim, unsigned node, int64_t px_ms)
 {
-    if (px_ms > sim->term_most_ms && !sim->directed && !sim->weather.steps) {
+    if (px_ms > (sim->is_wide ? sim->max_term_ms : sim->term_most_ms) && !sim->directed &&
+        !sim->weather.steps) {
         trace_fail(sim->trace, "check_placed", "node %u: %" PRId64 " ms", node, px_ms);
     }
 }

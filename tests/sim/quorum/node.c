@@ -200,7 +200,7 @@ static void reply_name(struct call *call, uint8_t name)
 {
     call->flight->name = name;
     call->flight->letter = name_letter(name);
-    call->r->name = name == NOBODY ? STR("") : str_from(&call->flight->letter, 1);
+    call->r->name = name == NOBODY ? STR("") : letter_name(&call->flight->letter);
 }
 
 static void reply_holder(struct call *call)
@@ -254,7 +254,9 @@ static void write_until(struct call *call, uint8_t name, struct quorum_claim cla
 static void write_lease(struct call *call, uint8_t name, struct quorum_claim claim)
 {
     int64_t until = call->now_ms + call->c->term_ms;
-    if (call->keys->lease == name && call->keys->lease_expires_ms > until &&
+    bool blocks =
+        name == DISPUTED && call->keys->lease != NOBODY && call->sim->mutation != MUTATION_BLOCK_SHORTENS;
+    if ((call->keys->lease == name || blocks) && call->keys->lease_expires_ms > until &&
         call->sim->mutation != MUTATION_SHORTENED) {
         until = call->keys->lease_expires_ms;
     }
@@ -391,13 +393,15 @@ static void run_repair(struct call *call)
     bool own = call->keys->lease == call->flight->candidate;
     bool same = call->t != NULL && own && call->t->claim.token == c->token;
     bool replaceable = call->t != NULL ? c->force && call->t->claim.token < c->token
-                                       : own || (c->force && mutation == MUTATION_FORCE_OVER_BARE);
+                                       : own || call->flight->candidate == DISPUTED ||
+                                             (c->force && mutation == MUTATION_FORCE_OVER_BARE);
     const struct quorum_marker *marker = &call->self->memory.marker;
     const struct quorum_hello *hello = &call->flight->conn->hello;
     bool very_nonce = c->force && c->nonce != 0 && quorum_marker_matches(marker, hello->run_id, c->nonce);
     /* The floor speaks for what the node has forgotten; the nodes that the leader counted speak against it. */
     uint64_t f = c->force && mutation != MUTATION_FLOOR_STOPS_REPAIR ? call->keys->fence : call->f;
-    if (f > c->token && mutation != MUTATION_REPAIR_ABOVE_FENCE) {
+    bool is_kept = very_nonce && same && mutation != MUTATION_FENCE_REJECTS_OWN;
+    if (f > c->token && !is_kept && mutation != MUTATION_REPAIR_ABOVE_FENCE) {
         call->r->result = QUORUM_LOW;
         call->r->fence = call->f;
     } else if (call->keys->lease != NOBODY && !same && !replaceable) {
@@ -410,6 +414,10 @@ static void run_repair(struct call *call)
             claim.owner = call->t->claim.owner;
         }
         call->sim->counters->repairs++;
+        struct facts *facts = &call->sim->facts[call->flight->election];
+        if (call->flight->candidate == DISPUTED && c->token > facts->blocked_below) {
+            facts->blocked_below = c->token;
+        }
         write_lease(call, call->flight->candidate, claim);
         raise_fence(call, c->token, call->keys->lease_expires_ms);
     }
@@ -756,7 +764,7 @@ void node_execute(struct qsim *sim, struct flight *flight)
     sim->counters->stale_commands += flight->conn->stale;
     bool writes = c->verb != QUORUM_PEEK && c->verb != QUORUM_READ && c->verb != QUORUM_NODE_READ &&
                   c->verb != QUORUM_NODE_SCAN && c->verb != QUORUM_TERM;
-    if (sim->now < self->failing_until || (self->replica && writes)) {
+    if (sim->now < self->failing_until || ((self->replica || self->is_full) && writes)) {
         flight->reply.result = QUORUM_FAILED;
         return;
     }

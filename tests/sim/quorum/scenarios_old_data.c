@@ -235,7 +235,9 @@ void s29_all_restart_and_one_lacks_the_lease(struct stage *stage)
     }
     stage_run(stage, GRACE_MS);
     bool is_copied = stage->variant == MISSED;
-    EXPECT(stage, node_admitted(sim, 2) == is_copied && (stage_stands(stage, A, token) == 3) == is_copied);
+    EXPECT(stage, node_admitted(sim, 2));
+    EXPECT(stage,
+           (is_copied ? stage_stands(stage, A, token) : stage_stands(stage, DISPUTED, token + 1)) == 3);
 }
 
 /* Node 2 restarts. Only node 0 has a lease in election 0, and all nodes but `lacking` have one in election 1. */
@@ -320,8 +322,8 @@ void s29_two_nodes_do_not_confirm_an_old_grant(struct stage *stage)
     }
     stage_run(stage, TERM_MS + GRACE_MS - 100);
     for (unsigned agent = 1; agent < sim->n_agents; agent++) {
-        EXPECT(stage,
-               sim->agents[agent].quorum->nodes[0].wait_cause == NULL); /* a full scan must come first */
+        EXPECT(stage, sim->agents[agent].quorum->nodes[0].wait_cause ==
+                          DELAY_NONE); /* a full scan must come first */
     }
     stage_run(stage, OLD_MS);
     EXPECT(stage, stage_state(stage, 1, 1) == QUORUM_NODE_READY && !node_admitted(sim, 0));

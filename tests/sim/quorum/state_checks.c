@@ -28,7 +28,7 @@ void swarm_note_exception(struct qsim *sim)
         }
         if (sim->now < sim->clients[i].until && lost >= sim->majority) {
             NOTE(sim, "a majority has lost data since the last renewal");
-            sim->facts[0].uncovered_until = INT64_MAX;
+            sim->facts[sim->clients[i].election].uncovered_until = INT64_MAX;
         }
     }
 }
@@ -38,7 +38,8 @@ static void check_lease_guarded(struct qsim *sim, const struct client *client)
 {
     unsigned open = 0;
     for (unsigned node = 0; node < sim->n_nodes; node++) {
-        bool lacks = sim->nodes[node].up && node_lease(sim, node, 0) != client->name;
+        uint8_t holder = sim->nodes[node].up ? node_lease(sim, node, client->election) : client->name;
+        bool lacks = holder != client->name && holder != DISPUTED;
         open += lacks && (sim->weather.foreign || swarm_admitted(sim, node)) ? 1 : 0;
     }
     if (open >= sim->majority) {
@@ -48,35 +49,41 @@ static void check_lease_guarded(struct qsim *sim, const struct client *client)
 }
 
 /* Guarantee 2: no majority would accept a token that has been used. */
-static void check_token_guarded(struct qsim *sim)
+static void check_token_guarded(struct qsim *sim, unsigned election)
 {
     unsigned open = 0;
     for (unsigned node = 0; node < sim->n_nodes; node++) {
         const struct memory *memory = &sim->nodes[node].memory;
-        bool is_low =
-            memory->keys[0].fence < sim->facts[0].believed && memory->floor < sim->facts[0].believed;
+        bool is_low = memory->keys[election].fence < sim->facts[election].believed &&
+                      memory->floor < sim->facts[election].believed;
         open += is_low && swarm_admitted(sim, node) ? 1 : 0;
     }
     if (open >= sim->majority) {
         trace_fail(sim->trace, "check_token_guarded", "%u nodes would accept %" PRIu64 " again", open,
-                   sim->facts[0].believed);
+                   sim->facts[election].believed);
     }
 }
 
 const struct client *check_state(struct qsim *sim)
 {
     const struct client *leader = NULL;
-    for (unsigned i = 0; i < sim->n_clients && !checks_uncovered(sim, 0); i++) {
+    for (unsigned i = 0; i < sim->n_clients; i++) {
         const struct client *client = &sim->clients[i];
-        leader = sim->now < client->until && sim->now >= client->uncovered_until ? client : leader;
+        if (sim->now >= client->until || sim->now < client->uncovered_until ||
+            checks_uncovered(sim, client->election)) {
+            continue;
+        }
+        leader = client->election == 0 ? client : leader;
+        if (!sim->replicated) {
+            check_lease_guarded(sim, client);
+        }
     }
     if (sim->replicated) {
         return leader; /* agents enforce a hold-off, so the node's state does not show it */
     }
-    if (leader != NULL) {
-        check_lease_guarded(sim, leader);
+    for (unsigned election = 0; election < sim->n_elections; election++) {
+        check_token_guarded(sim, election);
     }
-    check_token_guarded(sim);
     check_registers_kept(sim);
     return leader;
 }

@@ -52,6 +52,16 @@ static bool strike_memory(struct qsim *sim, enum strike strike, unsigned node)
     return true;
 }
 
+static void restart_others(struct qsim *sim, unsigned spared)
+{
+    for (unsigned node = 0; node < sim->n_nodes; node++) {
+        if (node != spared && qsim_chance(sim, 75) && strike_memory(sim, STRIKE_restart, node)) {
+            NOTE(sim, "FAULT restart: node %u", node);
+            sim->swarm.struck[STRIKE_restart]++;
+        }
+    }
+}
+
 static void partition(struct qsim *sim, unsigned agent, unsigned node, int64_t us)
 {
     sim->swarm.parted_until[agent][node] = sim->now + us;
@@ -125,6 +135,9 @@ static bool apply(struct qsim *sim, enum strike strike, unsigned agent, unsigned
     case STRIKE_wall:
         return strike_agent(sim, strike, agent, us);
     default:
+        if (sim->is_wide && qsim_chance(sim, 30)) {
+            restart_others(sim, node);
+        }
         return strike_memory(sim, strike, node);
     }
 }

@@ -393,33 +393,11 @@ static int64_t holdoff_us(const struct qsim *sim)
     return sim->n_nodes == 1 && restarted ? MINUTE_US : 0;
 }
 
-static bool nodes_disagree(struct qsim *sim)
-{
-    for (unsigned election = 0; election < sim->n_elections; election++) {
-        for (unsigned node = 0; node < sim->n_nodes; node++) {
-            const struct tenure_key *grant = node_tenure(sim, node, (uint8_t)election);
-            unsigned holders = 0;
-            for (unsigned other = 0; grant != NULL && other < sim->n_nodes; other++) {
-                const struct tenure_key *copy = node_tenure(sim, other, (uint8_t)election);
-                holders += copy != NULL && copy->claim.token == grant->claim.token ? 1 : 0;
-            }
-            if (grant != NULL && holders < sim->n_nodes) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
 static void check_nothing_waited_for(struct qsim *sim)
 {
     struct week *week = &sim->week;
-    /* Without a ready majority, nothing proves whether a lease that some nodes lack has ended (I17). */
-    if (week->fault == BLACKOUT && nodes_disagree(sim)) {
-        week->unsettled_at = sim->now;
-    }
     int64_t most_us = SECONDS_US + holdoff_us(sim) + (faults[week->fault].loses ? week->running_us : 0);
-    if (sim->now - week->healed > most_us && sim->now - week->unsettled_at > SECONDS_US) {
+    if (sim->now - week->healed > most_us) {
         trace_fail(sim->trace, "check_nothing_waited_for",
                    "%s of %u: it does not count %" PRId64 " ms after it was over", faults[week->fault].name,
                    week->node, (sim->now - week->healed) / US_PER_MS);

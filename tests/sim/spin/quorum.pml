@@ -2,19 +2,27 @@
  * The stored state of one election on three Redis nodes, and its recovery. README.md states the bounds.
  * Each rule is named after its invariant in src/store/redis/quorum/DESIGN.md, and -DWITHOUT=NAME removes it.
  */
-#define I1_TOKEN_ABOVE_FENCE       1
-#define I2_CLAIM_NEEDS_MAJORITY    2
-#define I3_RENEWAL_NEEDS_MAJORITY  3
-#define I4_CLAIM_ONLY_IF_READY     4
-#define I4_ADOPT_ONLY_IF_READY     5
-#define I12_RESIGNATION_FENCES     6
-#define I16_COPY_ONLY_IF_VERIFIED  7
-#define I16_COPY_KEEPS_TTL         8
-#define I17_WAIT_IF_UNVERIFIED     9
-#define I17_REMOVE_ONLY_IF_ENDED   10
-#define I19_NO_LATER_TOKEN         11
-#define I22_FLOOR_BEFORE_REJOINING 12
-#define I22_LEASE_BEFORE_REJOINING 13
+#define I1_TOKEN_ABOVE_FENCE        1
+#define I2_CLAIM_NEEDS_MAJORITY     2
+#define I3_RENEWAL_NEEDS_MAJORITY   3
+#define I4_CLAIM_ONLY_IF_READY      4
+#define I4_ADOPT_ONLY_IF_READY      5
+#define I4_RENEW_IF_CORROBORATED    6
+#define I12_RESIGNATION_FENCES      7
+#define I14_REFILL_CHECKS_FENCE     8
+#define I16_COPY_ONLY_IF_VERIFIED   9
+#define I16_MAJORITY_IS_UNDISPUTED  10
+#define I16_COPY_KEEPS_TTL          11
+#define I17_WAIT_IF_UNVERIFIED      12
+#define I17_REMOVE_ONLY_IF_ENDED    13
+#define I17_NO_OLD_GRANT_AFTER_WAIT 14
+#define I19_NO_LATER_TOKEN          15
+#define I22_FLOOR_BEFORE_REJOINING  16
+#define I22_LEASE_BEFORE_REJOINING  17
+#define I22_WAIT_FOR_LONGEST_TERM   18
+#define I29_BLOCK_KEEPS_TTL         19
+#define I29_BLOCK_HAS_NO_CANDIDATE  20
+#define I29_BLOCK_IS_READ_AGAIN     21
 
 #ifndef WITHOUT
 #define WITHOUT 0
@@ -28,6 +36,8 @@
 #ifndef RESTARTS
 #define RESTARTS 1
 #endif
+
+#define DISPUTED 3 /* the holder of a block */
 
 #define EACH(i)     for (i : 0 .. 2)
 #define COUNT(test) (test(0) + test(1) + test(2))
@@ -43,13 +53,14 @@ typedef Keys {
 Keys node[3];
 byte low[3]; /* the floor */
 bit recovering[3], is_restored[3];
+bit must_wait;   /* the leader's deadline dates from before the loss of data */
 Keys snapshot; /* of node 0, which is the only one that loses data */
 Keys known;    /* the grant that an agent remembers */
 byte ceiling, restarts;
 bit has_lost_data;
 
 /* The clients' view, against which the guarantees are checked. `has_ended` means that the end was acknowledged. */
-byte leader, highest;
+byte leader, last_leader, highest;
 bit has_ended;
 
 /* These variables are used within one step. `c` and `t` are the candidate and the token. */
@@ -73,14 +84,14 @@ inline write(is_lasting) {
 }
 
 inline end_deadline() {
-    leader = 0; node[0].lasts = 0; node[1].lasts = 0; node[2].lasts = 0; snapshot.lasts = 0; known.lasts = 0
+    must_wait = 0; leader = 0; node[0].lasts = 0; node[1].lasts = 0; node[2].lasts = 0; snapshot.lasts = 0; known.lasts = 0
 }
 
 inline grant() {
     assert(leader == 0 || leader == c);                  /* guarantee 1 */
     assert(t > highest || (t == highest && !has_ended)); /* guarantee 2 */
     end_deadline();
-    leader = c; highest = t; has_ended = 0;
+    leader = c; last_leader = c; highest = t; has_ended = 0;
     if :: remembers -> known.name = c; known.token = t; known.lasts = 1 :: else fi
 }
 
@@ -121,6 +132,28 @@ inline renew() {
     fi
 }
 
+/* A former leader repeats its renewal. With a recovering node, that has a documented exception. */
+#define REFILLS(i)      (node[i].name == 0 && RULE(I14_REFILL_CHECKS_FENCE, !REJECTS(i)))
+#define RENEWS_READY(i) (IN(reach, i) && READY(i) && (HOLDS(i) || REFILLS(i)))
+
+inline renew_late() {
+    c = last_leader; t = highest;
+    if
+    :: COUNT(READY_HOLDS) > 0 && COUNT(RENEWS_READY) >= 2 -> grant(); EACH(i) { if :: RENEWS_READY(i) -> write(1) :: else fi }
+    :: else
+    fi
+}
+
+/* A renewal without a token counts recovering nodes only if every node shows that no later token exists. */
+#define AGREES(i) (HOLDS(i) || ((READY(i) || node[i].token != 0) && node[i].token < t && !REJECTS(i)))
+
+inline renew_without_token() {
+    if
+    :: COUNT(HOLDS) >= 2 && RULE(I4_RENEW_IF_CORROBORATED, COUNT(AGREES) == 3) -> grant(); EACH(i) { node[i].lasts = HOLDS(i) }
+    :: else
+    fi
+}
+
 #define SEALS(i) (IN(reach, i) && (HOLDS(i) || node[i].name == 0))
 
 /* The resignation goes to another agent than the one that remembers the grant. */
@@ -143,7 +176,7 @@ inline resign() {
 #define KNOWS_LATER(i) (!HOLDS(i) && (node[i].fence > t || (READY(i) && low[i] > t)))
 #define FENCED(i)      (READY(i) && node[i].name == 0 && REJECTS(i))
 #define DISPUTES(i)    (KNOWS_LATER(i) || (!HOLDS(i) && node[i].token != 0))
-#define UNDISPUTED     (COUNT(READY) < 2 && COUNT(HOLDS) >= 2 && COUNT(DISPUTES) == 0)
+#define UNDISPUTED     (COUNT(READY) < 2 && COUNT(HOLDS) >= 2 && RULE(I16_MAJORITY_IS_UNDISPUTED, COUNT(DISPUTES) == 0))
 #define LASTS(i)       (HOLDS(i) && node[i].lasts)
 
 inline copy_grant() {
@@ -164,6 +197,20 @@ inline choose_grant() {
     c = node[part].name; t = node[part].token
 }
 
+/* Replaces the grants on any of the nodes. Only a later restore can verify the block. */
+inline block() {
+    t = 0;
+    EACH(i) {
+        part = node[i].token + (node[i].name != DISPUTED);
+        t = (part > t -> part : t);
+        t = (node[i].fence > t -> node[i].fence : t);
+        lasting = lasting || (WITHOUT != I29_BLOCK_KEEPS_TTL && node[i].lasts)
+    }
+    c = DISPUTED;
+    EACH(i) { if :: IN(reach, i) -> write(lasting) :: else fi }
+    ok = RULE(I29_BLOCK_IS_READ_AGAIN, false)
+}
+
 inline restore() {
     ok = 1; c = known.name; t = known.token;
     if
@@ -173,6 +220,7 @@ inline restore() {
         if
         :: t == 0
         :: t != 0 && RULE(I16_COPY_ONLY_IF_VERIFIED, VERIFIED || UNDISPUTED) -> copy_grant()
+        :: t != 0 && !VERIFIED && !UNDISPUTED && COUNT(READY) < 2 -> block()
         :: else ->
             ok = RULE(I17_WAIT_IF_UNVERIFIED, false);
             EACH(i) {
@@ -202,7 +250,13 @@ active proctype world() {
     :: atomic { choose_claim(); reach = 7;
                 if :: COUNT(RESERVES) >= 2 && COUNT(ACCEPTS) > 0 -> choose_route(); d_step { claim(); end_step() } :: else -> end_step() fi }
     :: atomic { select (i : 0 .. 1); c = node[i].name; t = node[i].token; reach = 7;
-                if :: t != 0 && COUNT(ADOPTS) >= 2 -> choose_route(); d_step { adopt(); end_step() } :: else -> end_step() fi }
+                if
+                :: t != 0 && RULE(I29_BLOCK_HAS_NO_CANDIDATE, c != DISPUTED) && COUNT(ADOPTS) >= 2 ->
+                    choose_route(); d_step { adopt(); end_step() }
+                :: t != 0 && c == last_leader && COUNT(READY) < 3 -> d_step { renew_without_token(); end_step() }
+                :: else -> end_step()
+                fi }
+    :: atomic { leader == 0 && highest != 0 -> choose_route(); d_step { renew_late(); end_step() } }
     :: atomic { leader != 0 -> choose_route(); d_step { renew(); end_step() } }
     :: atomic { leader != 0 -> select (reach : 0 .. 7); d_step { resign(); end_step() } } /* or its deadline passes */
     :: atomic { choose_route(); d_step { restore(); end_step() } }
@@ -212,13 +266,15 @@ active proctype world() {
            :: !node[i].lasts -> clear(node[i]) /* the lease expires */
            :: restarts < RESTARTS -> restarts++; restart() /* with its data */
            :: is_restored[i] -> rejoin()
+           :: recovering[i] && RULE(I22_WAIT_FOR_LONGEST_TERM, !must_wait) && RULE(I17_NO_OLD_GRANT_AFTER_WAIT, node[i].token == 0) ->
+               rejoin()
            :: else
            fi;
            end_step()
        }
     :: d_step { !has_lost_data -> assign(snapshot, node[0]) }
     :: d_step { /* Node 0 restarts from its snapshot, which is initially empty. */
-           !has_lost_data -> has_lost_data = 1; restart(); low[0] = 0;
+           !has_lost_data -> has_lost_data = 1; must_wait = leader != 0; restart(); low[0] = 0;
            assign(node[0], snapshot); clear(snapshot); snapshot.fence = 0
        }
     od

@@ -204,6 +204,7 @@ struct attempt {
      * node replied.
      */
     unsigned stale_rereads;
+    unsigned yields;        /* how often a campaign has waited for another one of its candidate */
     unsigned rereads;       /* the number of calls of attempt_retry_soon() */
     enum phase resume;      /* the phase in which a blocked attempt continues */
     uint64_t blocked_token; /* the token with which a blocked campaign continues in PHASE_CLAIM */

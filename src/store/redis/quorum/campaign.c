@@ -14,6 +14,8 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
+#define YIELDS_MAX 4
+
 static const char *const reason_split =
     "timed out while competing with other campaigns for a majority of Redis nodes";
 static const char *const reason_unproven =
@@ -464,6 +466,29 @@ static bool may_still_find_leader(const struct quorum *q, const struct attempt *
     return n_own == 0 && max_count + attempt_pending(q, a) >= q->majority;
 }
 
+/*
+ * Returns true if another campaign of this candidate has reserved a node, and should get time to finish. While a
+ * node is out, two campaigns that each claim some of the others would block the election for a term (I8). The
+ * wait is short, because that campaign's agent may have crashed.
+ */
+static bool should_yield(const struct quorum *q, const struct attempt *a)
+{
+    bool has_time = mono_sub(q->now.mono, a->started_at) / 1000 < q->options.operation_timeout_ms / 4;
+    if (q->n == 1 || a->yields == YIELDS_MAX || !has_time || q->faults.twins_compete) {
+        return false;
+    }
+    bool is_reserved = false;
+    bool is_node_out = false;
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct attempt_slot *s = &a->slots[i];
+        bool has_no_token = s->result == QUORUM_UNCOMMITTED ||
+                            (s->result == QUORUM_NAME && s->has_own_lease && s->seen.token == 0);
+        is_reserved |= slot_is_current(a, s) && has_no_token && s->written == WRITE_NONE;
+        is_node_out |= node_state(&q->nodes[i]) != QUORUM_NODE_READY || q->nodes[i].rejects_writes;
+    }
+    return is_reserved && is_node_out;
+}
+
 static void evaluate_set(struct quorum *q, struct attempt *a, const struct quorum_reply *reply)
 {
     unsigned n_new = 0;
@@ -478,7 +503,10 @@ static void evaluate_set(struct quorum *q, struct attempt *a, const struct quoru
     if (q->faults.adopt_without_renew && n_existing >= q->majority && reply != NULL && reply->token > 0) {
         win(q, a, reply->token, false);
     } else if (n_new + n_existing >= q->majority) {
-        if (n_existing > 0) {
+        if (should_yield(q, a)) {
+            a->yields++;
+            wait_and_retry(q, a);
+        } else if (n_existing > 0) {
             attempt_start_round(q, a, PHASE_RENEW);
         } else {
             start_claim(q, a);
@@ -500,7 +528,12 @@ static void evaluate_claimable(struct quorum *q, struct attempt *a)
     if (proof == PROOF_IMPOSSIBLE) {
         fail(q, a, EA_UNAVAILABLE, reason_unproven);
     } else if (proof == PROOF_COMPLETE && n >= q->majority) {
-        start_claim(q, a);
+        if (should_yield(q, a)) {
+            a->yields++;
+            wait_and_retry(q, a);
+        } else {
+            start_claim(q, a);
+        }
     } else if (n + attempt_pending(q, a) >= q->majority) {
         return;
     } else if (a->started_with_renew) {

@@ -37,6 +37,9 @@ struct quorum;
     FAULT(trust_old_fence)     /* bug: the fence of a recovering node proves that a lease ended */   \
     FAULT(remove_unverified)   /* bug: a restore removes a lease that may be active */               \
     FAULT(rejoin_unverified)   /* bug: a node rejoins although a lease is unverified */              \
+    FAULT(dispute_stops_all)   /* bug: a recovering majority waits for a disputed lease */           \
+    FAULT(await_rejecting)     /* bug: recovery waits for a node that rejects its marker */          \
+    FAULT(twins_compete)       /* bug: a campaign never yields to another one of its candidate */    \
     FAULT(read_old_data)       /* bug: recovering nodes confirm a leader like ready ones */          \
     FAULT(copy_from_too_few)   /* bug: checkpoints are copied without a recovery quorum */           \
     FAULT(new_term_waits)      /* bug: a new term waits for the running verification */              \

@@ -9,6 +9,7 @@ quorum_lib = static_library(
     'claim.c',
     'coalesce.c',
     'command.c',
+    'delay.c',
     'handover.c',
     'holdoff.c',
     'known_leases.c',

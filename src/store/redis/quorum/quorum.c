@@ -363,7 +363,7 @@ void quorum_status(const struct quorum *q, struct quorum_status *out)
             mono_before(q->now.mono, q->holdoff_until) ? mono_sub(q->holdoff_until, q->now.mono) / 1000 : 0,
     };
     for (unsigned i = 0; i < q->n; i++) {
-        int64_t wait_ms = recovery_wait_ms(q, &q->nodes[i]);
+        int64_t wait_ms = delay_left_ms(q, &q->nodes[i]);
         out->wait_ms = max_i64(out->wait_ms, wait_ms);
     }
 }

@@ -101,6 +101,21 @@ struct quorum_copy {
     bool has_evicted; /* the node is full, so copying keys that it can evict would restart its recovery */
 };
 
+/* A decision of recovery. Its strings are static. */
+struct quorum_decision {
+    const struct quorum_names *names; /* the election that it concerns, or NULL if it concerns `node` */
+    unsigned node;
+    const char *action;
+    const char *reason;
+};
+
+/* A lease about which the nodes disagree. */
+struct quorum_dispute {
+    const struct quorum_names *names; /* `candidate` is the holder of the highest grant */
+    int64_t left_ms;
+    bool is_blocked; /* true if a block has replaced the lease (I29), and false if a node waits for it */
+};
+
 struct quorum_hooks {
     void (*send)(void *arg, struct quorum_command *command);
     /*
@@ -135,6 +150,9 @@ struct quorum_hooks {
      * rejoins once it returns true. The hook must not call back into the quorum.
      */
     bool (*copy_data)(void *arg, unsigned node, const struct quorum_copy *copy);
+    /* Optional. Both serve the log, and their arguments are valid only during the call. */
+    void (*decided)(void *arg, const struct quorum_decision *decision);
+    void (*disputed)(void *arg, const struct quorum_dispute *dispute);
     void *arg;
 };
 
@@ -251,7 +269,7 @@ struct quorum_status {
     uint64_t retries;     /* total campaign retries after a split vote */
     uint64_t claims_low;  /* total claims and handovers that were repeated with a higher token */
     uint64_t repairs;     /* total REPAIR commands sent */
-    int64_t wait_ms;      /* estimated time until all recovering nodes rejoin, or 0 if none is recovering */
+    int64_t wait_ms;      /* estimated time until all recovering nodes rejoin; 0 if none is, or if unknown */
     uint64_t under_replicated; /* the number of this agent's leases that at least one node may lack */
 };
 

@@ -11,7 +11,9 @@
  *  3. No node holds a grant, so there is nothing to restore.
  *  4. A majority of ready nodes has no lease and rejects the highest token. That grant has ended, and is
  *     removed from the recovering nodes (I17).
- *  5. The recovering nodes wait until the lease is renewed, replaced or expires (I17).
+ *  5. A majority is recovering, so waiting would stop all elections. A block replaces the grants (I29).
+ *     That also follows if a copy was rejected for another lease.
+ *  6. The recovering nodes wait until the lease is renewed, replaced or expires (I17).
  */
 #include <string.h>
 
@@ -24,20 +26,14 @@
 #define RETRY_DELAY_US 1000000
 #define REREADS_MAX    4 /* a resync rereads an election this often, in case an operation was in progress */
 
-static const char cause_unverified[] =
-    "a lease is on too few ready nodes to verify it, and must be renewed or expire";
-const char resync_cause_old_grant[] =
-    "a recovering node has a lease that the ready nodes cannot verify, and that must be renewed or expire";
-static const char cause_unreadable[] = "too few ready nodes returned a valid reply for an active lease";
-static const char cause_rejected[] = "the node did not accept an active lease";
-
 struct restore {
     struct election_request request;
     struct quorum *q;
     struct list link;         /* in quorum->restores */
     bool is_for_resync;       /* started by resync.c */
-    const char *cause;        /* why the recovering nodes must not rejoin yet, or NULL */
+    enum delay cause;         /* why the recovering nodes must not rejoin yet */
     uint64_t node_generation; /* when the nodes were read */
+    uint64_t contested_token; /* of a copy that a recovering node has rejected for another lease */
     uint8_t holder_lengths[QUORUM_NODES_MAX];
     char holders[]; /* the lease holder's name on each node, NAME_BYTES_MAX bytes apart */
 };
@@ -66,11 +62,10 @@ static void on_restore_done(struct election_request *request)
     struct restore *restore = request->user;
     struct quorum *q = restore->q;
     bool is_for_resync = restore->is_for_resync;
-    const char *cause =
-        restore->cause == NULL && request->err != EA_OK ? resync_cause_failed : restore->cause;
+    enum delay cause = restore->cause == DELAY_NONE && request->err != EA_OK ? DELAY_FAILED : restore->cause;
     unlink_restore(q, restore);
     if (is_for_resync) {
-        resync_restore_done(q, q->faults.rejoin_unverified && cause == cause_unverified ? NULL : cause);
+        resync_restore_done(q, q->faults.rejoin_unverified && cause == DELAY_UNVERIFIED ? DELAY_NONE : cause);
     } else {
         restore_known_leases(q);
     }
@@ -97,7 +92,13 @@ static void restore_send(struct quorum *q, struct attempt *a, struct attempt_slo
 static void restore_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                            const struct quorum_reply *reply)
 {
-    if (a->request == NULL || s->cmd.verb != QUORUM_READ) { /* after a timeout, struct restore may be freed */
+    if (a->request == NULL) { /* after a timeout, struct restore may be freed */
+        return;
+    }
+    if (s->cmd.verb != QUORUM_READ) {
+        if (s->was_recovering && reply->result == QUORUM_OTHER) {
+            restore_of(a)->contested_token = s->cmd.token;
+        }
         return;
     }
     bool is_valid = quorum_observe(q, reply->token) && quorum_is_in_range(reply->fence) &&
@@ -209,7 +210,64 @@ static void copy_grant(struct quorum *q, struct attempt *a, const struct known_l
     }
 }
 
+/* Returns the time until every grant that was read has expired. */
+static int64_t longest_left_ms(const struct quorum *q, const struct attempt *a)
+{
+    int64_t left_ms = 1;
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct attempt_slot *s = &a->slots[i];
+        if (slot_is_current(a, s) && s->seen.token != 0) {
+            left_ms = max_i64(left_ms, s->left_ms);
+        }
+    }
+    return left_ms < INT32_MAX ? left_ms : INT32_MAX;
+}
+
+/*
+ * Replaces the election's grants with a block: a grant that no candidate holds, and that lasts as long as any of
+ * them. That is safe whether or not one of them is valid (I29). The next read verifies it like any other grant.
+ */
+static void block_election(struct quorum *q, struct attempt *a)
+{
+    uint64_t block_hash = attempt_hash_name(q, STR(NAME_DISPUTED));
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct attempt_slot *s = &a->slots[i];
+        /* A partial block keeps its token, so that concurrent restores write the same grant. */
+        uint64_t token = s->name_hash == block_hash ? s->seen.token : s->seen.token + 1;
+        a->claim.token = max_u64(a->claim.token, max_u64(token, s->raw_fence));
+    }
+    a->term_ms = (int32_t)longest_left_ms(q, a);
+    if (q->hooks.disputed != NULL && !str_eq(a->names.candidate, STR(NAME_DISPUTED))) {
+        q->hooks.disputed(q->hooks.arg, &(struct quorum_dispute){
+                                            .names = &a->names, .left_ms = a->term_ms, .is_blocked = true});
+    }
+    attempt_set_candidate(q, a, STR(NAME_DISPUTED));
+    for (unsigned i = 0; i < q->n; i++) {
+        send_write(q, a, &a->slots[i], QUORUM_REPAIR);
+    }
+}
+
+/* Removes the grant a->claim from the recovering nodes. */
+static void remove_grant(struct quorum *q, struct attempt *a)
+{
+    for (unsigned i = 0; i < q->n; i++) {
+        struct attempt_slot *s = &a->slots[i];
+        if (slot_is_current(a, s) && s->was_recovering && s->seen.token == a->claim.token) {
+            send_write(q, a, s, QUORUM_UNDO);
+        }
+    }
+}
+
 /* --- Deciding --- */
+
+static void note_decision(const struct quorum *q, const struct attempt *a, const char *action,
+                          const char *reason)
+{
+    if (q->hooks.decided != NULL) {
+        q->hooks.decided(q->hooks.arg,
+                         &(struct quorum_decision){.names = &a->names, .action = action, .reason = reason});
+    }
+}
 
 /* Selects the verified grant and returns true, or else selects the highest one. Takes its newest owner. */
 static bool choose_grant(struct quorum *q, struct attempt *a)
@@ -259,49 +317,79 @@ static bool has_grant_on_fewer_than(const struct quorum *q, const struct attempt
     return found;
 }
 
-/* Applies the cases at the top of this file. Returns why the recovering nodes must wait, or NULL. */
-static const char *decide(struct quorum *q, struct attempt *a)
+/* The first read does not suffice, because it can have met an operation in progress. */
+static bool may_block(const struct quorum *q, const struct attempt *a, const struct restore_counts *counts)
+{
+    return a->rereads > 0 && counts->replied == q->n && !mono_before(q->now.mono, recovery_blocks_at(q));
+}
+
+/* Applies cases 4 to 6 to the highest grant, which cannot be copied. */
+static enum delay decide_unverified(struct quorum *q, struct attempt *a, const struct restore_counts *counts)
+{
+    bool has_old_grant = has_grant_on_fewer_than(q, a, q->n + 1);
+    if (counts->ready_fenced >= q->majority) {
+        note_decision(q, a, "discard the lease", "a majority of ready nodes shows that it has ended");
+        remove_grant(q, a);
+        return has_old_grant ? DELAY_OLD_GRANT : DELAY_NONE; /* the next read confirms a removal */
+    }
+    if (may_block(q, a, counts)) {
+        note_decision(q, a, "block the election", "the nodes disagree, and a majority is recovering");
+        block_election(q, a);
+        return DELAY_OLD_GRANT;
+    }
+    if (q->faults.remove_unverified) {
+        remove_grant(q, a);
+    }
+    return has_old_grant ? DELAY_OLD_GRANT : DELAY_UNVERIFIED;
+}
+
+/* Applies the cases at the top of this file. Returns why the recovering nodes must wait. */
+static enum delay decide(struct quorum *q, struct attempt *a)
 {
     struct restore_counts counts = count_replies(q, a, STR(""), 0);
     if (restore_of(a)->is_for_resync && !nodes_cover_every_majority(q)) { /* such a resync never succeeds */
-        return has_grant_on_fewer_than(q, a, q->majority) ? resync_cause_old_grant : NULL;
+        return has_grant_on_fewer_than(q, a, q->majority) ? DELAY_OLD_GRANT : DELAY_NONE;
     }
     if (restore_of(a)->node_generation != q->node_generation) {
-        return resync_cause_failed; /* the replies can predate a loss of data */
+        return DELAY_FAILED; /* the replies can predate a loss of data */
     }
     if (counts.replied < q->n && counts.ready < q->recovery_quorum) { /* they can miss the active lease */
-        return has_grant_on_fewer_than(q, a, q->n) ? resync_cause_failed : cause_unreadable;
+        return has_grant_on_fewer_than(q, a, q->n) ? DELAY_FAILED : DELAY_UNREADABLE;
     }
     bool is_verified = choose_grant(q, a);
+    if (a->claim.token != 0 && a->claim.token == restore_of(a)->contested_token && may_block(q, a, &counts)) {
+        note_decision(q, a, "block the election", "a node has another lease, and a majority is recovering");
+        block_election(q, a);
+        return DELAY_OLD_GRANT;
+    }
     const struct known_lease *known = known_leases_find(q, &a->names);
-    if ((known != NULL && restore_from_memory(q, a, known)) || a->claim.token == 0) {
-        return NULL;
+    if (known != NULL && restore_from_memory(q, a, known)) {
+        note_decision(q, a, "copy the lease", "this thread has seen it win, and no node has a later token");
+        return DELAY_NONE;
+    }
+    if (a->claim.token == 0) {
+        note_decision(q, a, "skip the election", "no node has a grant");
+        return DELAY_NONE;
     }
     counts = count_replies(q, a, a->names.candidate, a->claim.token);
     bool is_undisputed = counts.holding + counts.without_grant == q->n && !counts.may_know_later;
-    if (is_verified || (counts.ready < q->majority && counts.holding >= q->majority && is_undisputed)) {
-        copy_grant(q, a, known);
-        return NULL;
+    if (is_verified) {
+        note_decision(q, a, "copy the lease", "a majority of ready nodes, or every node, holds it");
+    } else if (counts.ready < q->majority && counts.holding >= q->majority && is_undisputed) {
+        note_decision(q, a, "copy the lease",
+                      "a majority holds it, and no node has another grant or a later token");
+    } else {
+        return decide_unverified(q, a, &counts);
     }
-    bool has_ended = counts.ready_fenced >= q->majority;
-    const char *cause = has_ended ? NULL : cause_unverified;
-    for (unsigned i = 0; i < q->n; i++) {
-        struct attempt_slot *s = &a->slots[i];
-        uint64_t token = slot_is_current(a, s) && s->was_recovering ? s->seen.token : 0;
-        cause = token != 0 ? resync_cause_old_grant : cause; /* the next read confirms a removal */
-        if (token == a->claim.token && (has_ended || q->faults.remove_unverified)) {
-            send_write(q, a, s, QUORUM_UNDO);
-        }
-    }
-    return cause;
+    copy_grant(q, a, known);
+    return DELAY_NONE;
 }
 
 /* Records which nodes still lack the lease that this agent remembers, or forgets it if it has ended. */
 static void update_known_lease(struct quorum *q, const struct attempt *a, uint32_t missing_nodes)
 {
     struct known_lease *known = known_leases_find(q, &a->names);
-    if (known == NULL || restore_of(a)->cause == resync_cause_failed ||
-        restore_of(a)->cause == cause_unreadable) {
+    if (known == NULL || restore_of(a)->cause == DELAY_FAILED || restore_of(a)->cause == DELAY_UNREADABLE) {
         return;
     }
     struct restore_counts counts = count_replies(q, a, known->names.candidate, known->claim.token);
@@ -325,19 +413,21 @@ static void finish(struct quorum *q, struct attempt *a)
                          : slot_holds(a, s, attempt_hash_name(q, a->names.candidate), a->claim.token);
         missing_nodes |= holds ? 0 : UINT32_C(1) << i;
         /* A ready node may reject the copy, because it is already part of the quorum. */
-        if (s->was_recovering && !slot_has_result(a, s) && restore->cause != resync_cause_old_grant) {
-            restore->cause = resync_cause_failed;
-        } else if (s->was_recovering && s->cmd.verb == QUORUM_REPAIR && !holds && restore->cause == NULL) {
-            restore->cause = cause_rejected;
+        if (s->was_recovering && !slot_has_result(a, s) && restore->cause != DELAY_OLD_GRANT) {
+            restore->cause = DELAY_FAILED;
+        } else if (s->was_recovering && s->cmd.verb == QUORUM_REPAIR && !holds &&
+                   restore->cause == DELAY_NONE) {
+            restore->cause = DELAY_REJECTED;
         }
     }
     update_known_lease(q, a, missing_nodes);
-    if (restore->cause != NULL && restore->is_for_resync && a->rereads < REREADS_MAX) {
+    if (restore->cause != DELAY_NONE && restore->is_for_resync && a->rereads < REREADS_MAX) {
         attempt_retry_soon(q, a);
         return;
     }
-    if (restore->cause != NULL && restore->is_for_resync) {
-        resync_set_blocker(q, &a->names);
+    if (restore->cause != DELAY_NONE && restore->is_for_resync) {
+        note_decision(q, a, "wait for the lease", delay_text(restore->cause));
+        resync_set_blocker(q, &a->names, longest_left_ms(q, a));
     }
     attempt_complete(q, a, EA_OK, NULL);
 }
