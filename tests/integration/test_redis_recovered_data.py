@@ -1,4 +1,4 @@
-"""A recovering Redis node gets checkpoints, options and history from the others before it is reported as ready.
+"""A recovering Redis node gets checkpoints and options from the others before it is reported as ready.
 
 These tests read the node's state from the log, because a request for /metrics makes the agent list and repair checkpoints.
 """
@@ -6,7 +6,8 @@ import pathlib
 import re
 
 import pytest
-from harness.redis_setup import ACL, allow, make_cluster, on, servers  # noqa: F401
+from harness.faulty_link import FaultyLink
+from harness.redis_setup import ACL, allow, make_cluster, managed, on, servers  # noqa: F401
 from harness.rest_calls import campaign, extend, resign, says
 from test_redis_cluster import on_clusters
 
@@ -102,6 +103,66 @@ def test_a_rolling_restart_without_persistence_loses_nothing(agents, servers, cl
     assert not says(agent, CANNOT_COPY)
 
 
+def test_a_finished_election_without_options_is_not_copied(agents, servers, clock):  # noqa: F811
+    nodes = servers(3)
+    agent = start(agents, clock, on(nodes, THREADS=1), 3)
+    for election, options in {"finished": {}, "options": {"lock_delay": 5000}}.items():
+        assert campaign(agent, election, "a", TERM, metadata="x", **options)[1]["elected"] and resign(agent, election, "a")[0] == 200
+    assert campaign(agent, "led", "a", TERM, metadata="x")[1]["elected"]
+    for node in nodes:
+        node.call("SET", "ela/meta/default/damaged", "no hash")
+        node.call("EVAL", "for i = 1, 50000 do redis.call('SET', 'session:' .. i, 'x') end", 0)
+        node.call("CONFIG", "RESETSTAT")
+    restart(clock, agent, nodes[0])
+    assert lasting_keys(nodes[:1]) == {f"ela/{key}/default/{election}" for key in ("meta", "fence") for election in ("options", "led")}
+    assert int(re.search(r"cmdstat_scan:calls=(\d+)", nodes[1].call("INFO", "commandstats"))[1]) < 50
+
+
+@pytest.mark.parametrize("loss", ["restart", "flush"])
+def test_a_node_that_lost_a_checkpoint_does_not_confirm_the_previous_one(agents, servers, managed, clock, loss):  # noqa: F811
+    """Node 0 has missed the last write, node 1 has lost it, and node 2 does not respond. A flush is not noticed at once."""
+    nodes = servers(3)
+    link = managed(FaultyLink(nodes[2]))
+    agent = start(agents, clock, on([*nodes[:2], link], THREADS=1, REDIS_OPERATION_TIMEOUT="3s"), 3)
+    assert campaign(agent, "job", "a", TERM)[1]["elected"]
+    clock.wait_for(lambda: all(node.call("EXISTS", "ela/tenure/default/job") for node in nodes), "the lease")
+    for node, value in zip(nodes, ("1 1 old", "1 2 new", "1 2 new")):
+        node.call("SET", "ela/info/checkpoint/default/job", value)
+    link.stall_replies("info/checkpoint")
+    if loss == "flush":
+        nodes[1].call("FLUSHALL")
+    else:
+        nodes[1].kill()
+        nodes[1].start()
+        clock.wait_for(lambda: says(agent, "excluded", f":{nodes[1].port}", "recovering"), "the recovery")
+    status, answer = clock.call(agent.json, "GET", "/elections/default/job/checkpoint")
+    assert status == 412, answer
+    link.resume()
+    clock.wait_for(lambda: clock.call(agent.json, "GET", "/elections/default/job/checkpoint")[1].get("value") == "new", "the last write")
+
+
+@pytest.mark.thorough
+def test_a_cluster_primary_confirms_no_checkpoint_until_its_data_is_copied(agents, servers, clock):  # noqa: F811
+    def read():
+        return clock.call(agent.json, "GET", "/elections/default/job/checkpoint")
+
+    clusters = [make_cluster(servers, 1) for _ in range(3)]
+    [stale], [lost], [current] = clusters
+    agent = start(agents, clock, on_clusters(clusters, THREADS=1), 3)
+    store_data(agent, "job")
+    current.pause()
+    clock.wait_for(lambda: says(agent, "excluded", f":{current.port}") and read()[0] == 200, "a read from two complete clusters")
+    [key], [stamp] = stale.call("KEYS", "ela/info/checkpoint/*"), lost.call("KEYS", "ela/info/copied*")
+    stale.call("SET", key, "1 1 old")
+    lost.call("DEL", key)
+    lost.call("DEL", stamp)
+    assert read()[0] == 412
+    clock.advance(20)
+    assert read()[0] == 412
+    current.go_on()
+    clock.wait_for(lambda: read()[1].get("value") == "offset of job", "the last write")
+
+
 def test_a_lock_delay_keeps_its_start_and_end_through_a_rolling_restart(agents, servers, clock):  # noqa: F811
     nodes = servers(3)
     agent = start(agents, clock, on(nodes), 3)
@@ -154,7 +215,7 @@ def test_a_full_server_that_evicts_keys_rejoins(agents, servers, clock):  # noqa
     nodes = servers(3, "--maxmemory", "1gb", "--maxmemory-policy", "volatile-lru")
     agent = start(agents, clock, on(nodes, THREADS=1), 3)
     for node in nodes:
-        node.call("EVAL", "for i = 1, 2000 do local key = 'ela/meta/default/' .. i redis.call('HSET', key, 'n', 1, 'e0', ARGV[1])"
+        node.call("EVAL", "for i = 1, 2000 do local key = 'ela/meta/default/' .. i redis.call('HSET', key, 'options', '5 0 0 1', 'e0', ARGV[1])"
                           " redis.call('EXPIRE', key, 86400) end", 0, "x" * 1000)
     before = count_ready(agent)
     used = int(re.search(r"used_memory:(\d+)", nodes[0].call("INFO", "memory"))[1])

@@ -15,8 +15,8 @@
 #include "store/redis/worker/broadcast.h"
 
 /*
- * How long a read waits for the remaining nodes after a majority has replied. That majority can include a
- * node that restarted and lost the newest value.
+ * How long a read waits for the remaining nodes after a majority has replied. If that majority has recovered
+ * without them, they can have a newer value.
  */
 #define READ_LINGER_MS 250
 
@@ -179,6 +179,7 @@ static void on_lease_read(struct election_request *lease)
         const struct broadcast broadcast = {.group = op->group,
                                             .deadline = request->deadline,
                                             .linger_ms = READ_LINGER_MS,
+                                            .needs_intact_nodes = true,
                                             .reply = on_reply,
                                             .done = on_register_read,
                                             .user = op};

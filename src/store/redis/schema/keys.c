@@ -235,6 +235,19 @@ bool redis_key_is(const struct redis_keys *keys, enum redis_key which, struct st
     return skip_segment(&key, keys->prefix) && skip_segment(&key, segments[which]);
 }
 
+struct str redis_key_convert(const struct redis_keys *keys, enum redis_key from, struct str key,
+                             enum redis_key to, char *out)
+{
+    size_t start = keys->prefix.n + 1;
+    size_t end = start + segments[from].n;
+    if (end > key.n || key.n - segments[from].n + segments[to].n > REDIS_KEY_BYTES_MAX) {
+        return STR("");
+    }
+    const char *at =
+        put(put(put(out, str_from(key.p, start)), segments[to]), str_from(key.p + end, key.n - end));
+    return str_from(out, (size_t)(at - out));
+}
+
 bool redis_key_parse_names(const struct redis_keys *keys, struct str key, struct str *kind,
                            struct str *election)
 {

@@ -104,6 +104,13 @@ size_t redis_key_write_copy_stamp(const struct redis_keys *keys, uint32_t tag, c
 bool redis_key_is(const struct redis_keys *keys, enum redis_key which, struct str key);
 
 /*
+ * Given the key `from` of an election, writes its key `to`. Neither may be REDIS_KEY_LEASE. The result is empty if
+ * it would exceed REDIS_KEY_BYTES_MAX.
+ */
+struct str redis_key_convert(const struct redis_keys *keys, enum redis_key from, struct str key,
+                             enum redis_key to, char *out);
+
+/*
  * Patterns for SCAN MATCH. The prefix pattern matches every key under the prefix. The names pattern matches
  * at least one key of each election that has a leader, and few other keys.
  */

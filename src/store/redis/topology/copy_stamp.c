@@ -44,24 +44,6 @@ static bool report(struct redis_worker *worker, unsigned node)
     return is_complete;
 }
 
-static uint64_t expected_stamp(const struct redis_server *server)
-{
-    uint64_t hash = str_hash(str_of(server->conn.hello.run_id), 0);
-    for (unsigned slot = 0; slot < REDIS_SLOTS; slot++) {
-        if (worker_server(server->worker, server->node, slot) == server) {
-            hash = hash * 31 + slot + 1;
-        }
-    }
-    return hash;
-}
-
-static struct str stamp_key(const struct redis_server *server, char *out)
-{
-    const struct redis_deployment *deployment = &server->worker->store->deployment;
-    uint32_t tag = deployment_slot_tag(deployment, server->last_slot);
-    return str_from(out, redis_key_write_copy_stamp(&deployment->keys, tag, out));
-}
-
 /* Returns the other clusters that are reachable, as a bit mask. */
 static uint32_t sources_of(const struct redis_server *server)
 {
@@ -74,6 +56,17 @@ static uint32_t sources_of(const struct redis_server *server)
     return sources;
 }
 
+/* Returns how many of these clusters have no stamp on the primary that corresponds to `server`. */
+static unsigned count_incomplete(const struct redis_server *server, uint32_t sources)
+{
+    unsigned n = 0;
+    for (; sources != 0; sources &= sources - 1) {
+        unsigned node = (unsigned)__builtin_ctz(sources);
+        n += worker_server(server->worker, node, server->last_slot)->stamp.is_stored ? 0 : 1;
+    }
+    return n;
+}
+
 /* Like a recovery, the copy first waits for the writes that may have counted the lost data. */
 static bool has_copied(struct redis_server *server, struct str pending)
 {
@@ -82,8 +75,15 @@ static bool has_copied(struct redis_server *server, struct str pending)
     if (server->stamp.nonce != copy.nonce) {
         server->stamp.nonce = copy.nonce;
         server->stamp.copy_at = mono_add_ms(now, server->worker->store->redis.operation_timeout_ms);
+        server->stamp.in_majority_loss = false;
+        return false; /* the other stamps may not have been read yet */
     }
-    return !mono_before(now, server->stamp.copy_at) && copy.sources != 0 && copy_advance(server, &copy);
+    /* Reads trust a stamp, so the sources must overlap every majority, unless a majority has lost its data. */
+    size_t minority = server->worker->store->deployment.n_nodes / 2;
+    server->stamp.in_majority_loss |= 1 + count_incomplete(server, copy.sources) > minority;
+    size_t required = server->stamp.in_majority_loss ? minority : minority + 1;
+    return !mono_before(now, server->stamp.copy_at) && (size_t)__builtin_popcount(copy.sources) >= required &&
+           copy_advance(server, &copy);
 }
 
 static enum err on_stamp(void *user, const struct resp_value *reply)
@@ -95,16 +95,16 @@ static enum err on_stamp(void *user, const struct resp_value *reply)
     char key[REDIS_KEY_BYTES_MAX];
     char text[STAMP_BYTES];
     struct str stored = reply->type == RESP_STRING ? reply->str : STR("");
-    int n = snprintf(text, sizeof text, "%016" PRIx64 " %016" PRIx64, expected_stamp(server),
+    int n = snprintf(text, sizeof text, "%016" PRIx64 " %016" PRIx64, copy_stamp_expected(server),
                      rng_next(loop_rng(server->worker->loop)));
     struct str pending = str_from(text, (size_t)n);
     struct str stamp = str_from(text, (size_t)n / 2);
     server->stamp.is_stored = str_eq(stored, stamp);
     if (!str_starts(stored, stamp)) {
-        (void)server_command(server, RESP_ARGV(STR("SET"), stamp_key(server, key), pending), NULL, NULL);
+        (void)server_command(server, RESP_ARGV(STR("SET"), copy_stamp_key(server, key), pending), NULL, NULL);
     } else if (!server->stamp.is_stored && has_copied(server, stored)) {
-        (void)server_command(server, RESP_ARGV(STR("SET"), stamp_key(server, key), stamp, STR("XX")), NULL,
-                             NULL);
+        (void)server_command(server, RESP_ARGV(STR("SET"), copy_stamp_key(server, key), stamp, STR("XX")),
+                             NULL, NULL);
     }
     if (!report(server->worker, server->node)) {
         cluster_refresh_soon(server);
@@ -121,7 +121,8 @@ bool copy_stamps_check(struct redis_worker *worker, unsigned node)
     for (struct redis_server *server = worker_next_server(worker, NULL); server != NULL;
          server = worker_next_server(worker, server)) {
         if (server->node == node && needs_stamp(server)) {
-            (void)server_command(server, RESP_ARGV(STR("GET"), stamp_key(server, key)), on_stamp, server);
+            (void)server_command(server, RESP_ARGV(STR("GET"), copy_stamp_key(server, key)), on_stamp,
+                                 server);
         }
     }
     return report(worker, node);

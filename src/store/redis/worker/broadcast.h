@@ -18,6 +18,8 @@ struct broadcast {
     void *user;
     /* If true, `reply` is also called after `done`, so `user` must outlive the store's connections. */
     bool accepts_late_replies;
+    /* If true, a node that may lack checkpoints and options counts only if every node replies. */
+    bool needs_intact_nodes;
 };
 
 /* Sends the command `argv` to the group's nodes. Both arguments need to stay valid only during this call. */

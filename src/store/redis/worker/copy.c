@@ -2,6 +2,9 @@
  * A copy scans each source server one page at a time. It reads each key of a page with export.lua, and passes
  * the reply to import.lua on the target. The next page is requested only when all of them have replied, which
  * bounds the memory and the delay for renewals on the same connections. After a failure, the copy starts over.
+ *
+ * Most keys belong to finished elections, which have nothing to restore unless they have options. One HGET finds
+ * that out.
  */
 #include "store/redis/worker/copy.h"
 
@@ -10,8 +13,14 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-#define PAGE_KEYS 250
-#define RETRY_MS  1000
+/*
+ * A page should cost about as much as copying PAGE_KEYS keys. SCAN's COUNT limits the keys that it examines, so
+ * it is adjusted to the cost of the previous page.
+ */
+#define PAGE_KEYS         250
+#define COUNT_MAX         8000
+#define LISTED_PER_COPIED 16 /* this many keys that are listed but not copied cost as much as one copy */
+#define RETRY_MS          1000
 
 struct redis_copy {
     struct redis_server *target;
@@ -22,6 +31,8 @@ struct redis_copy {
     unsigned node;
     unsigned slot;
     uint64_t cursor;
+    unsigned count;
+    size_t page_cost;
     char run_id[QUORUM_ID_BYTES];
     uint8_t scanned[REDIS_SLOTS / 8]; /* a bit for each slot of `node` whose server has been scanned */
 
@@ -150,51 +161,103 @@ static enum err on_exported(void *user, const struct resp_value *reply)
     return end_command(copy);
 }
 
-/* Returns the type that the scripts expect for this key, or an empty string if the key is not copied. */
-static struct str type_of(const struct redis_copy *copy, struct str key)
-{
-    const struct redis_deployment *deployment = &worker_of(copy)->store->deployment;
-    const struct redis_keys *keys = &deployment->keys;
-    char text[REDIS_KEY_BYTES_MAX];
-    /* Only the node key of slot 0 has the standby state and the store ID. */
-    size_t n = redis_key_write_node(keys, deployment_slot_tag(deployment, 0), text);
-    return redis_key_is(keys, REDIS_KEY_CHECKPOINT, key) ? STR("checkpoint")
-           : str_eq(key, str_from(text, n))              ? STR("node")
-           : copy->has_evicted                           ? STR("")
-           : redis_key_is(keys, REDIS_KEY_META, key)     ? STR("meta")
-           : redis_key_is(keys, REDIS_KEY_FENCE, key)    ? STR("fence")
-                                                         : STR("");
-}
-
 static bool target_owns(const struct redis_copy *copy, unsigned slot)
 {
     return worker_server(worker_of(copy), copy->target->node, slot) == copy->target;
 }
 
-static void export_key(struct redis_copy *copy, struct redis_server *source, struct str key)
+static struct redis_server *source_of(const struct redis_copy *copy)
 {
-    struct str type = type_of(copy, key);
-    if (type.n == 0 || key.n > REDIS_KEY_BYTES_MAX ||
-        (is_cluster(copy) && !target_owns(copy, redis_slot(key)))) {
-        return;
-    }
+    return worker_server(worker_of(copy), copy->node, copy->slot);
+}
+
+static struct key_copy *key_copy_new(struct redis_copy *copy, struct str type, struct str key)
+{
     struct key_copy *item = mem_alloc(sizeof *item + key.n);
     *item = (struct key_copy){.copy = copy, .type = type, .key_bytes = key.n};
     memcpy(item->key, key.p, key.n);
-    struct buf *out = begin_command(copy, source, on_exported, item);
+    return item;
+}
+
+/* `type` tells the scripts how to read and merge the key. */
+static void export_key(struct redis_copy *copy, struct str type, struct str key)
+{
+    struct key_copy *item = key_copy_new(copy, type, key);
+    struct buf *out = begin_command(copy, source_of(copy), on_exported, item);
     if (out != NULL) {
-        begin_script(source, REDIS_SCRIPT_EXPORT, item, 0, out);
+        begin_script(source_of(copy), REDIS_SCRIPT_EXPORT, item, 0, out);
+        copy->page_cost++;
     } else {
         mem_free(item);
     }
 }
 
-/* --- Scanning the sources --- */
-
-static struct redis_server *source_of(const struct redis_copy *copy)
+/* Copies the election's meta key and fence. A lock delay is timed from its last events and the fence's expiry. */
+static void export_election(struct redis_copy *copy, enum redis_key which, struct str key)
 {
-    return worker_server(worker_of(copy), copy->node, copy->slot);
+    const struct redis_keys *keys = &worker_of(copy)->store->deployment.keys;
+    char text[REDIS_KEY_BYTES_MAX];
+    struct str fence = redis_key_convert(keys, which, key, REDIS_KEY_FENCE, text);
+    if (fence.n > 0) {
+        export_key(copy, STR("fence"), fence);
+        export_key(copy, STR("meta"), redis_key_convert(keys, which, key, REDIS_KEY_META, text));
+    }
 }
+
+static enum err on_options(void *user, const struct resp_value *reply)
+{
+    struct key_copy *item = user;
+    struct redis_copy *copy = item->copy;
+    bool is_damaged = reply != NULL && is_error(reply, "WRONGTYPE");
+    if (!is_damaged && check_reply(copy, reply) && reply->type == RESP_STRING) {
+        export_election(copy, REDIS_KEY_META, str_from(item->key, item->key_bytes));
+    }
+    mem_free(item);
+    return end_command(copy);
+}
+
+static void export_if_it_has_options(struct redis_copy *copy, struct str key)
+{
+    struct key_copy *item = key_copy_new(copy, STR("meta"), key);
+    struct buf *out = begin_command(copy, source_of(copy), on_options, item);
+    if (out != NULL) {
+        resp_command(out, RESP_ARGV(STR("HGET"), key, STR("options")));
+    } else {
+        mem_free(item);
+    }
+}
+
+/* Only the node key of slot 0 has the standby state and the store ID. */
+static bool is_first_node_key(const struct redis_deployment *deployment, struct str key)
+{
+    char text[REDIS_KEY_BYTES_MAX];
+    size_t n = redis_key_write_node(&deployment->keys, deployment_slot_tag(deployment, 0), text);
+    return str_eq(key, str_from(text, n));
+}
+
+static void handle_key(struct redis_copy *copy, struct str key)
+{
+    const struct redis_deployment *deployment = &worker_of(copy)->store->deployment;
+    const struct redis_keys *keys = &deployment->keys;
+    if (key.n > REDIS_KEY_BYTES_MAX || (is_cluster(copy) && !target_owns(copy, redis_slot(key)))) {
+        return;
+    }
+    if (redis_key_is(keys, REDIS_KEY_CHECKPOINT, key)) {
+        export_key(copy, STR("checkpoint"), key);
+    } else if (is_first_node_key(deployment, key)) {
+        export_key(copy, STR("node"), key);
+    } else if (copy->has_evicted) {
+        return;
+    } else if (redis_key_is(keys, REDIS_KEY_META, key)) {
+        export_if_it_has_options(copy, key);
+    } else if (redis_key_is(keys, REDIS_KEY_GRANT, key)) {
+        export_election(copy, REDIS_KEY_GRANT, key); /* for the leader's metadata */
+    } else if (is_cluster(copy) && keys->layout == REDIS_SHARED && redis_key_is(keys, REDIS_KEY_FENCE, key)) {
+        export_key(copy, STR("fence"), key); /* it may be a guard (topology/layout_guard.c) */
+    }
+}
+
+/* --- Scanning the sources --- */
 
 static enum err on_page(void *user, const struct resp_value *reply)
 {
@@ -203,9 +266,10 @@ static enum err on_page(void *user, const struct resp_value *reply)
     if (keys == NULL && !copy->failed) {
         fail(copy, STR("invalid reply to SCAN"));
     }
+    copy->page_cost = keys != NULL ? keys->n / LISTED_PER_COPIED : 0;
     for (size_t i = 0; keys != NULL && i < keys->n; i++) {
         if (keys->items[i].type == RESP_STRING) {
-            export_key(copy, source_of(copy), keys->items[i].str);
+            handle_key(copy, keys->items[i].str);
         }
     }
     return end_command(copy);
@@ -262,6 +326,17 @@ static void send_lock(struct redis_copy *copy, bool only_if_free, redis_reply_fn
     }
 }
 
+static unsigned next_count(const struct redis_copy *copy)
+{
+    if (copy->cursor == 0) {
+        return PAGE_KEYS;
+    }
+    if (copy->page_cost <= PAGE_KEYS / 2 && copy->count < COUNT_MAX) {
+        return copy->count * 2;
+    }
+    return copy->page_cost / 2 > PAGE_KEYS && copy->count > PAGE_KEYS ? copy->count / 2 : copy->count;
+}
+
 static void scan_next_page(struct redis_copy *copy)
 {
     if (copy->cursor == 0 && !select_source(copy)) {
@@ -278,7 +353,8 @@ static void scan_next_page(struct redis_copy *copy)
     if (out != NULL) {
         char pattern[REDIS_PATTERN_BYTES_MAX];
         size_t n = redis_key_write_prefix_pattern(&worker_of(copy)->store->deployment.keys, pattern);
-        wire_write_scan(copy->cursor, str_from(pattern, n), PAGE_KEYS, out);
+        copy->count = next_count(copy);
+        wire_write_scan(copy->cursor, str_from(pattern, n), copy->count, out);
         send_lock(copy, false, on_imported);
     }
 }
@@ -289,6 +365,11 @@ static enum err on_locked(void *user, const struct resp_value *reply)
 {
     struct redis_copy *copy = user;
     copy->failed = !check_reply(copy, reply) || reply->type != RESP_STATUS;
+    if (reply != NULL && reply->type != RESP_ERROR) {
+        log_debug("redis", "recovery decision", LOG_TEXT("node", server_name(copy->target)),
+                  LOG_TEXT("action", copy->failed ? "postpone the copy" : "copy checkpoints and options"),
+                  LOG_TEXT("why", copy->failed ? "another copy is running" : "the node may lack them"));
+    }
     return end_command(copy);
 }
 
@@ -314,4 +395,30 @@ bool copy_advance(struct redis_server *target, const struct quorum_copy *request
                                 .has_warned = has_warned};
     send_lock(copy, true, on_locked);
     return false;
+}
+
+/* --- The stamp of a complete cluster primary --- */
+
+uint64_t copy_stamp_expected(struct redis_server *server)
+{
+    struct mono now = loop_now(server->worker->loop);
+    if (server->stamp.expected_at.us == now.us) {
+        return server->stamp.expected; /* a list reads many checkpoints at once */
+    }
+    uint64_t hash = str_hash(str_of(server->conn.hello.run_id), 0);
+    for (unsigned slot = 0; slot < REDIS_SLOTS; slot++) {
+        if (worker_server(server->worker, server->node, slot) == server) {
+            hash = hash * 31 + slot + 1;
+        }
+    }
+    server->stamp.expected = hash;
+    server->stamp.expected_at = now;
+    return hash;
+}
+
+struct str copy_stamp_key(const struct redis_server *server, char *out)
+{
+    const struct redis_deployment *deployment = &server->worker->store->deployment;
+    uint32_t tag = deployment_slot_tag(deployment, server->last_slot);
+    return str_from(out, redis_key_write_copy_stamp(&deployment->keys, tag, out));
 }

@@ -1,6 +1,6 @@
 /*
- * Copies everything besides leases to a server that may have lost data: checkpoints, options, history, leader
- * metadata, the standby state and the store ID. The server owns its copy. Use it only on the server's thread.
+ * Copies checkpoints, options, leader metadata, the standby state and the store ID to a server that may have
+ * lost data. The server owns its copy. Use it only on the server's thread.
  */
 #pragma once
 
@@ -11,3 +11,7 @@ bool copy_advance(struct redis_server *target, const struct quorum_copy *request
 
 /* Returns true while the copy waits for replies. The server must not be freed until then. */
 bool copy_is_running(const struct redis_server *target);
+
+/* The value, stored as 16 hexadecimal digits, and the key of a cluster primary's stamp (topology/copy_stamp.c). */
+uint64_t copy_stamp_expected(struct redis_server *server);
+struct str copy_stamp_key(const struct redis_server *server, char *out);

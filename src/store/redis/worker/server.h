@@ -56,8 +56,11 @@ struct redis_primary_record {
 /* The last known state of a cluster primary's stamp (topology/copy_stamp.c). */
 struct redis_copy_stamp {
     bool is_stored;
-    uint64_t nonce;      /* identifies the pending stamp that was last read */
-    struct mono copy_at; /* the earliest start of the copy for that stamp */
+    uint64_t nonce;        /* identifies the pending stamp that was last read */
+    struct mono copy_at;   /* the earliest start of the copy for that stamp */
+    bool in_majority_loss; /* a majority of the clusters has lacked a stamp since then */
+    uint64_t expected;     /* the result of copy_stamp_expected() in the loop iteration `expected_at` */
+    struct mono expected_at;
 };
 
 struct redis_server {
