@@ -96,17 +96,25 @@ const char *describe_block(const struct ctl_response *response, char out[BLOCK_T
         [BLOCK_LOCK_DELAY] = {"lock delay", "the last lease expired, so its holder may still be working"},
         [BLOCK_STANDBY] = {"agent in standby", "activate it with electctl control set-status active"},
     };
+    static const char *const disputed[2] = {
+        "disputed lease",
+        "Redis servers restarted and disagree whether it has ended, so its holder may still be working"};
     enum election_block block = election_block_parse(str_of(response_text(response, "blocked")));
     int64_t left_ms = response_number(response, "blocked_for");
+    const char *const *text = texts[block];
+    if (strcmp(response_text(response, "leader"), NAME_DISPUTED) == 0) {
+        text = disputed;
+        left_ms = response_number(response, "expires_in");
+    }
     char span[OUTPUT_DURATION_BYTES];
     char until[WALL_TEXT_BYTES];
     out[0] = '\0';
-    if (block != BLOCK_NONE && left_ms > 0 && left_ms <= INT32_MAX) {
+    if (text[0] != NULL && left_ms > 0 && left_ms <= INT32_MAX) {
         wall_format((struct wall){clock_wall(&clock_system).us + left_ms * 1000}, until);
-        (void)snprintf(out, BLOCK_TEXT_BYTES, "%s for %s, until %s: %s", texts[block][0],
-                       output_duration_ms(left_ms, span), until, texts[block][1]);
-    } else if (block != BLOCK_NONE) {
-        (void)snprintf(out, BLOCK_TEXT_BYTES, "%s: %s", texts[block][0], texts[block][1]);
+        (void)snprintf(out, BLOCK_TEXT_BYTES, "%s for %s, until %s: %s", text[0],
+                       output_duration_ms(left_ms, span), until, text[1]);
+    } else if (text[0] != NULL) {
+        (void)snprintf(out, BLOCK_TEXT_BYTES, "%s: %s", text[0], text[1]);
     }
     return out;
 }

@@ -37,8 +37,8 @@ void session_open_read_only(struct ctl_session *session, const struct invocation
 enum err session_list_jobs(struct ctl_session *session);
 
 /*
- * Explains why no leader can be elected, from the response's `blocked` and `blocked_for` fields. Returns an
- * empty string if nothing blocks the election.
+ * Explains why no leader can be elected, from the response's `blocked` field or its disputed lease. Returns
+ * an empty string if nothing blocks the election.
  */
 #define BLOCK_TEXT_BYTES 200
 const char *describe_block(const struct ctl_response *response, char out[BLOCK_TEXT_BYTES]);

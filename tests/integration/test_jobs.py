@@ -281,6 +281,17 @@ def test_short_jobs_readmit_a_restarted_server(servers, clock):  # noqa: F811
 
 
 @pytest.mark.thorough
+def test_a_job_reports_a_server_that_it_could_not_readmit(servers, clock):  # noqa: F811
+    nodes = servers(3)
+    words = "run", "job", "--store", ",".join(node.url for node in nodes), "--wait=20s", "--", "true"
+    assert Electctl().run(*words, advance=40) == (0, "", "")
+    nodes[0].call("FLUSHALL")
+    nodes[1].call("ACL", "SETUSER", "default", "-hgetall")
+    code, _, err = Electctl().run(*words, advance=60)
+    assert code == 0 and "exiting before a restarted Redis node has rejoined" in err, err
+
+
+@pytest.mark.thorough
 def test_job_runs_on_a_cluster(servers):  # noqa: F811
     [node] = servers(1, "--cluster-enabled", "yes", "--cluster-port", str(free_port()))
     node.call("CLUSTER", "ADDSLOTS", *range(16384))

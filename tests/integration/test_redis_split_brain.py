@@ -154,6 +154,7 @@ def test_a_node_waits_for_an_unverified_lease_and_the_log_gives_the_reason(nodes
     clock.wait_for(lambda: says(second, "cannot rejoin yet: too few nodes are reachable"), "the first reason")
     links[2].heal()
     clock.wait_for(lambda: says(second, "cannot rejoin yet: a lease is on too few ready nodes"), "the second reason")
+    clock.wait_for(lambda: says(second, "recovery waits until an unverified lease", '"election":"job"', '"holder":"alice"'), "its election")
     assert not is_in_quorum(second, links[0]) and nodes[0].call("GET", "ela/job") is None
     clock.wait_for(lambda: clock.call(extend, second, "job", "alice", TERM, token=token)[0] == 200, "a renewal")
     wait_until_up(clock, second, links)

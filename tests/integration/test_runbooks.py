@@ -151,7 +151,8 @@ def shop(request: pytest.FixtureRequest, tmp_path: pathlib.Path, clock: Clock) -
 
 
 def test_every_section_with_commands_has_a_test() -> None:
-    assert set(re.findall(r'RUNBOOKS\["(.*?)"\]', pathlib.Path(__file__).read_text())) == set(RUNBOOKS)
+    tests = pathlib.Path(__file__).read_text() + pathlib.Path(__file__).with_name("test_redis_restarts.py").read_text()
+    assert set(re.findall(r'RUNBOOKS\["(.*?)"\]', tests)) == set(RUNBOOKS)
 
 
 @pytest.mark.thorough

@@ -91,6 +91,7 @@ store_redis_lib = static_library(
     'worker/group.c',
     'worker/health.c',
     'worker/pacing.c',
+    'worker/recovery_log.c',
     'worker/redirect.c',
     'worker/scan.c',
     'worker/server.c',

@@ -110,15 +110,7 @@ static void report_counters(struct store *store, uint64_t *out)
     out[METRICS_ID_undo_pending] = atomic_load_explicit(&self->undos, memory_order_relaxed);
     out[METRICS_ID_under_replicated_old_name] =
         atomic_load_explicit(&self->under_replicated, memory_order_relaxed);
-    int64_t now_us = clock_mono(&clock_system).us;
-    for (unsigned i = 0; i < self->n_workers; i++) {
-        int64_t left_us =
-            atomic_load_explicit(&self->workers[i].recovery_ends_us, memory_order_relaxed) - now_us;
-        uint64_t left_s = left_us > 0 ? ((uint64_t)left_us + 999999) / 1000000 : 0;
-        if (left_s > out[METRICS_ID_store_wait]) {
-            out[METRICS_ID_store_wait] = left_s;
-        }
-    }
+    out[METRICS_ID_store_wait] = health_recovery_left_s(self);
 }
 
 static void report_nodes(struct store *store, void (*row)(void *arg, const char *node, int state), void *arg)

@@ -162,8 +162,13 @@ static void read_node(struct examined_server *server, const struct resp_value *v
     struct wire_partial first = {0};
     struct quorum_reply reply;
     const struct redis_error *failure;
-    if (wire_read(&wire, &node_read, server->conn.edition, 0, value, &first, &reply, &failure) == EA_OK &&
-        reply.marker.exists && facts->hello.master) {
+    if (wire_read(&wire, &node_read, server->conn.edition, 0, value, &first, &reply, &failure) != EA_OK ||
+        !facts->hello.master) {
+        return;
+    }
+    facts->is_empty = !reply.marker.exists;
+    facts->max_term_ms = reply.max_term_ms;
+    if (reply.marker.exists) {
         facts->recovering = reply.evicted || !quorum_marker_matches(&reply.marker, facts->hello.run_id, 0);
         facts->holdoff_ms = quorum_holdoff_left_ms(&reply.holdoff, 0, reply.node_us / 1000);
         facts->longest_holdoff_ms =

@@ -8,6 +8,7 @@
 
 #include "base/transport.h"
 #include "store/redis/conn/handshake.h"
+#include "store/redis/worker/health.h"
 
 #define CLOCK_OFFSET_MAX_S 60
 #define DRIFT_PERCENT      1 /* the clock drift that leases tolerate (quorum/DESIGN.md) */
@@ -324,6 +325,64 @@ static void describe_setup(struct finding_context *context, const struct server_
     }
 }
 
+/*
+ * Reports a shard of which a majority is usable, but not ready. Returns true if it has reported one. In a cluster,
+ * only slot 0 has been read, and its primaries have position 0.
+ */
+static bool check_ready_majority(struct finding_context *context, const struct server_facts *all, size_t n,
+                                 size_t shard, size_t nodes)
+{
+    size_t running = 0;
+    size_t ready = 0;
+    size_t empty = 0;
+    int64_t term_ms = 0;
+    for (const struct server_facts *facts = all; facts < all + n; facts++) {
+        if (facts->position == shard && facts->responds && facts->hello.master &&
+            facts->rejection[0] == '\0') {
+            running++;
+            ready += !facts->recovering && !facts->is_empty;
+            empty += facts->is_empty;
+            term_ms = facts->max_term_ms > term_ms ? facts->max_term_ms : term_ms;
+        }
+    }
+    if (nodes == 1 || ready > nodes / 2 || empty == running) { /* empty servers are a new deployment */
+        return false;
+    }
+    char counts[100];
+    (void)snprintf(counts, sizeof counts, "no election is possible: %zu of %zu nodes ready, %zu required",
+                   ready, nodes, nodes / 2 + 1);
+    if (running == nodes) {
+        emit(
+            context, REDIS_WRONG,
+            "%s; an agent, monitor or electctl run readmits the others within seconds, or logs why it cannot",
+            counts);
+    } else if (running - ready > nodes / 2) {
+        emit(context, REDIS_WRONG,
+             "%s; a running agent waits for the longest term (%" PRId64
+             " s; its /readyz has the time left) for a missing node: " HEALTH_MISSING_NODE_ADVICE,
+             counts, (term_ms + 999) / 1000);
+    } else {
+        emit(context, REDIS_WRONG,
+             "%s; recovery waits indefinitely for a missing node: " HEALTH_MISSING_NODE_ADVICE, counts);
+    }
+    return true;
+}
+
+static void check_persistence(struct finding_context *context, const struct server_facts *all, size_t n)
+{
+    size_t lacking = 0;
+    for (size_t i = 0; i < n; i++) {
+        lacking += all[i].responds && !all[i].persists;
+    }
+    if (lacking > 0) {
+        emit(context, REDIS_NOTE,
+             "AOF is off on %zu of %zu servers: if a majority loses power, checkpoints and leases can be "
+             "lost, which "
+             "can result in two leaders; set appendonly yes",
+             lacking, n);
+    }
+}
+
 void findings_report(const struct server_facts *facts, size_t n, size_t shards,
                      const struct redis_examine_options *options)
 {
@@ -350,10 +409,17 @@ void findings_report(const struct server_facts *facts, size_t n, size_t shards,
     }
     context.facts = NULL;
     check_layouts(&context, facts, n);
+    bool is_recovering = false;
+    for (size_t i = 0; i < shards && !lacks_quorum && !is_recovering; i++) {
+        is_recovering = check_ready_majority(&context, facts, n, i, nodes);
+    }
+    if (nodes > 1) {
+        check_persistence(&context, facts, n);
+    }
     if (lacks_quorum) {
         emit(&context, REDIS_WRONG, "no quorum: %zu of %zu %s must be usable", nodes / 2 + 1, nodes,
              cluster ? "clusters, each with all of its primaries," : "nodes");
-    } else {
+    } else if (!is_recovering) {
         describe_setup(&context, facts, nodes);
     }
     if (has_old_redis) {

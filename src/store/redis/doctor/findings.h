@@ -36,7 +36,9 @@ struct server_facts {
     bool sentinel; /* the server was found through a Sentinel URL */
     /* true if the server has not finished recovering from a possible data loss, or has evicted keys */
     bool recovering;
-    int64_t holdoff_ms; /* the remaining duration of a hold-off, if one is in effect */
+    bool is_empty;       /* it has no marker, so it is new or has lost all data */
+    int64_t max_term_ms; /* the longest term that was ever used */
+    int64_t holdoff_ms;  /* the remaining duration of a hold-off, if one is in effect */
     /* the same, for an election with the longest recent term */
     int64_t longest_holdoff_ms;
     bool limits_writes;    /* min-replicas-to-write is set */

@@ -7,6 +7,7 @@
 #include "store/redis/worker/copy.h"
 #include "store/redis/worker/failure_report.h"
 #include "store/redis/worker/health.h"
+#include "store/redis/worker/recovery_log.h"
 
 /*
  * The maximum numbers of remembered leases and pending rollbacks per quorum in cluster mode. They are lower
@@ -457,6 +458,8 @@ struct redis_group *group_new(struct redis_worker *worker, unsigned index)
                   .holdoff = holdoff,
                   .explain = explain,
                   .failed = failure_report,
+                  .decided = recovery_log_decision,
+                  .disputed = recovery_log_dispute,
                   .copy_data = is_cluster ? NULL : copy_data, /* see topology/copy_stamp.c */
                   .arg = group},
     };

@@ -1,4 +1,5 @@
 /* Logs changes in the state of the nodes, and derives the store's status from them. See health.h. */
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -276,6 +277,55 @@ static bool is_usable(const struct redis_health *health)
     return health->state == QUORUM_NODE_READY && !health->rejects_writes;
 }
 
+uint64_t health_recovery_left_s(const struct redis_store *store)
+{
+    int64_t now_us = clock_mono(&clock_system).us;
+    int64_t ends_us = now_us;
+    for (unsigned i = 0; i < store->n_workers; i++) {
+        int64_t us = atomic_load_explicit(&store->workers[i].recovery_ends_us, memory_order_relaxed);
+        ends_us = us > ends_us ? us : ends_us;
+    }
+    return (uint64_t)(ends_us - now_us + 999999) / 1000000;
+}
+
+/* Returns true if a majority of a shard's nodes is running, but cannot recover without another node. */
+static bool awaits_missing_node(const struct redis_store *store)
+{
+    size_t n = store->deployment.n_nodes;
+    for (size_t shard = 0; shard < store->deployment.shards; shard++) {
+        size_t ready = 0;
+        size_t recovering = 0;
+        size_t missing = 0;
+        for (size_t node = 0; node < n; node++) {
+            const struct redis_health *health = &store->health[node * store->deployment.shards + shard];
+            ready += health->state == QUORUM_NODE_READY;
+            recovering += health->state == QUORUM_NODE_RECOVERING;
+            missing += health->state == QUORUM_NODE_DOWN || health->state == QUORUM_NODE_UNFIT ||
+                       (health->state == QUORUM_NODE_CHECKING && health->rejects_writes);
+        }
+        if (ready <= n / 2 && ready + recovering > n / 2 && missing > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Describes the time left for a recovery of several nodes, and the way out. Returns the length, like snprintf(). */
+static int explain_wait(const struct redis_store *store, char *out, size_t cap)
+{
+    uint64_t left_s = store->deployment.n_nodes > 1 ? health_recovery_left_s(store) : 0;
+    if (!awaits_missing_node(store)) {
+        return left_s > 0 ? snprintf(out, cap, "; recovery needs about %" PRIu64 " s more", left_s) : 0;
+    }
+    if (left_s > 0) {
+        return snprintf(out, cap,
+                        "; recovery waits %" PRIu64 " s more for a missing node: " HEALTH_MISSING_NODE_ADVICE,
+                        left_s);
+    }
+    return snprintf(out, cap,
+                    "; recovery waits indefinitely for a missing node: " HEALTH_MISSING_NODE_ADVICE);
+}
+
 /* Describes the servers that are not ready, and returns their number. The caller holds the store's lock. */
 static size_t explain(const struct redis_store *store, char *out, size_t cap)
 {
@@ -287,6 +337,9 @@ static size_t explain(const struct redis_store *store, char *out, size_t cap)
     int at = snprintf(out, cap, "%zu of %zu %s ready, %zu required%s", n - not_ready, n,
                       store->deployment.shards > 1 ? "Redis servers" : "Redis nodes",
                       store->deployment.n_nodes / 2 + 1, store->deployment.shards > 1 ? " per shard" : "");
+    if (at > 0 && (size_t)at < cap) {
+        at += explain_wait(store, out + at, cap - (size_t)at);
+    }
     for (size_t i = 0; i < n && at > 0 && (size_t)at < cap; i++) {
         const struct redis_health *health = &store->health[i];
         bool connected = health->state != QUORUM_NODE_DOWN && health->state != QUORUM_NODE_UNFIT;

@@ -59,6 +59,14 @@ const char *health_explain(struct redis_worker *worker);
 /* Like health_explain(), for one group. The text is valid until the next call or the end of the loop iteration. */
 const char *health_explain_group(const struct redis_group *group);
 
+/* The way out of a wait for a missing node, for the store's status and `electctl doctor`. */
+#define HEALTH_MISSING_NODE_ADVICE                                                                           \
+    "restore it, or if it is gone for good, start an empty server at its address, which loses any lease or " \
+    "checkpoint that only it had (runbook \"Replace a lost Redis server\")"
+
+/* Returns the estimated time until the recovering nodes rejoin, or 0 if it is unknown. Any thread may call it. */
+uint64_t health_recovery_left_s(const struct redis_store *store);
+
 /* Returns the status of the whole store. Any thread may call it. */
 void health_status(struct redis_store *store, struct store_status *out);
 

@@ -31,8 +31,12 @@ static void well(struct server_facts facts[3])
     static const char *const names[] = {"a", "b", "c"};
     memset(facts, 0, 3 * sizeof *facts);
     for (size_t i = 0; i < 3; i++) {
-        facts[i] = (struct server_facts){
-            .node = i, .name = names[i], .responds = true, .layout = LAYOUT_FLAT, .major = 7};
+        facts[i] = (struct server_facts){.node = i,
+                                         .name = names[i],
+                                         .responds = true,
+                                         .layout = LAYOUT_FLAT,
+                                         .major = 7,
+                                         .persists = true};
         facts[i].hello = (struct quorum_hello){.master = true, .never_promoted = true};
         memcpy(facts[i].hello.run_id, names[i], 2);
         facts[i].first =
@@ -122,6 +126,48 @@ static void one_shard_without_a_majority_is_too_few(void **state)
     assert_non_null(strstr(told, "no quorum"));
 }
 
+static void a_quorum_needs_a_ready_majority(void **state)
+{
+    static const struct {
+        const char *nodes; /* up, recovering, empty, down or full */
+        const char *finding;
+    } rows[] = {{"uur", NULL},
+                {"uue", NULL},
+                {"uud", NULL},
+                {"eee", NULL},
+                {"eed", NULL},
+                {"rrr", "within seconds"},
+                {"urr", "within seconds"},
+                {"uee", "within seconds"},
+                {"urd", "indefinitely"},
+                {"urf", "indefinitely"},
+                {"rrd", "longest term (60 s"},
+                {"ref", "longest term (60 s"}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct server_facts facts[3];
+        well(facts);
+        facts[0].max_term_ms = 60000;
+        for (size_t k = 0; k < 3; k++) {
+            facts[k].recovering = rows[i].nodes[k] == 'r';
+            facts[k].is_empty = rows[i].nodes[k] == 'e';
+            facts[k].responds = rows[i].nodes[k] != 'd';
+            facts[k].rejection[0] = rows[i].nodes[k] == 'f' ? 'x' : '\0';
+        }
+        findings_report(facts, 3, 1, &options);
+        assert_int_equal(strstr(told, "wrong all: no election is possible") != NULL, rows[i].finding != NULL);
+        assert_true(rows[i].finding == NULL || strstr(told, rows[i].finding) != NULL);
+    }
+}
+
+static void aof_is_recommended_where_it_is_off(void **state)
+{
+    struct server_facts facts[3];
+    well(facts);
+    facts[1].persists = false;
+    findings_report(facts, 3, 1, &options);
+    assert_non_null(strstr(told, "note all: AOF is off on 1 of 3 servers"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -129,6 +175,8 @@ int main(void)
         cmocka_unit_test(notes_are_no_illness),
         cmocka_unit_test(a_hold_off_is_reported_until_the_longest_term_has_passed),
         cmocka_unit_test(one_shard_without_a_majority_is_too_few),
+        cmocka_unit_test(a_quorum_needs_a_ready_majority),
+        cmocka_unit_test(aof_is_recommended_where_it_is_off),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
