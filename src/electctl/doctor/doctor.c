@@ -208,10 +208,8 @@ static void compare_store_ids(struct doctor *doctor, const struct invocation *in
     }
 }
 
-/* Other checks report why a listing fails. */
-static void report_pauses(struct doctor *doctor, struct ctl_session *session)
+static void report_pauses(struct doctor *doctor, const json_t *leaders)
 {
-    json_t *leaders = leaders_list(session, "*");
     json_t *by_id = json_object();
     const char *id;
     json_t *rows;
@@ -236,6 +234,35 @@ static void report_pauses(struct doctor *doctor, struct ctl_session *session)
         buf_fini(&text);
     }
     json_decref(by_id);
+}
+
+static void report_dispute(struct doctor *doctor, struct ctl_session *session, const json_t *row)
+{
+    const char *election = object_text(row, "election");
+    char block[BLOCK_TEXT_BYTES];
+    session->kind = object_text(row, "kind");
+    if (session_submit(session, (struct election_request){.op = OP_INFO, .election = str_of(election)}) ==
+            EA_OK &&
+        describe_block(&session->response, block)[0] != '\0') {
+        char about[KIND_BYTES_MAX + NAME_BYTES_MAX + 2];
+        char text[BLOCK_TEXT_BYTES + 60];
+        (void)snprintf(about, sizeof about, "%s/%s", session->kind, election);
+        (void)snprintf(text, sizeof text, "blocked by a %s (runbook \"End a disputed lease\")", block);
+        doctor_report(doctor, GRADE_NOTE, about, text);
+    }
+}
+
+/* Reports the leases under which no work runs. Other checks report why a listing fails. */
+static void check_leaders(struct doctor *doctor, struct ctl_session *session)
+{
+    json_t *leaders = leaders_list(session, "*");
+    report_pauses(doctor, leaders);
+    for (size_t i = 0; i < json_array_size(leaders); i++) {
+        const json_t *row = json_array_get(leaders, i);
+        if (strcmp(object_text(row, "name"), NAME_DISPUTED) == 0) {
+            report_dispute(doctor, session, row);
+        }
+    }
     json_decref(leaders);
     response_fini(&session->response);
 }
@@ -259,7 +286,7 @@ static void check_agents(struct doctor *doctor, const struct invocation *invocat
     if (first.n > 0 && doctor->healthy &&
         request_open(&session.agent, invocation->global, first, LIST_TIMEOUT_MS, &(struct error){0}) ==
             EA_OK) {
-        report_pauses(doctor, &session);
+        check_leaders(doctor, &session);
         request_close(&session.agent);
     }
     if (json_object_size(doctor->versions) > 1) {
@@ -297,7 +324,7 @@ static bool run_checks(struct doctor *doctor, const struct invocation *invocatio
     struct ctl_session session = {.invocation = invocation};
     if (config.store != NULL && doctor->healthy && !doctor->is_recovering && !target_has_host(invocation) &&
         direct_open(&session.direct, invocation, &config, DIRECT_READ_ALL, &(struct error){0}) == EA_OK) {
-        report_pauses(doctor, &session);
+        check_leaders(doctor, &session);
         direct_close(session.direct);
     }
     /* Scripts rely on this command to fail while the default agent is down. */

@@ -556,7 +556,8 @@ bool redis_examination_found_recovery(const struct redis_examination *exam)
 {
     bool found = false;
     for (size_t i = 0; i < exam->n; i++) {
-        found = found || exam->facts[i].recovering || exam->facts[i].holdoff_ms > 0;
+        found =
+            found || exam->facts[i].recovering || exam->facts[i].is_empty || exam->facts[i].holdoff_ms > 0;
     }
     return found;
 }
