@@ -8,7 +8,6 @@ No server syncs to disk. Exits with status 1 if a time exceeds 10 s.
 """
 import argparse
 import contextlib
-import os
 import pathlib
 import subprocess
 import sys
@@ -17,21 +16,12 @@ import time
 
 import common  # before the harness, which it finds
 from harness.postgres import Postgres
-from harness.previous import ROOT
 from harness.program import BUILD, Program
 from harness.redis import Server
+from harness.shard_workers import VARIANTS, Group
 from shards import start_agents
 
 LIMIT_S = 10
-WORKER = """
-import os, sys
-from election_agent import Shards
-def work(shard, lease):
-    os.write(1, b"+\\n")
-    lease.wait()
-    os.write(1, b"-\\n")
-Shards("orders", int(sys.argv[1])).run(work)
-"""
 
 
 def start_store(store: str, directory: pathlib.Path, stack: contextlib.ExitStack) -> str:
@@ -43,10 +33,10 @@ def start_store(store: str, directory: pathlib.Path, stack: contextlib.ExitStack
     return ",".join(server.start().url for server in servers)
 
 
-def measure(workers: list[Program], shards: int, *target: str) -> tuple[float, float]:
+def measure(group: Group, shards: int, *target: str) -> tuple[float, float]:
     def working() -> int:
-        time.sleep(0.05)
-        return sum(worker.log.count("+") - worker.log.count("-") for worker in workers)
+        time.sleep(0.2)
+        return sum(not work.stopped for work in group.tenures())
 
     common.wait_for(lambda: working() == shards, "all shards", 120)
     began = time.monotonic()
@@ -66,6 +56,7 @@ def measure(workers: list[Program], shards: int, *target: str) -> tuple[float, f
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--shards", type=int, default=256)
+    parser.add_argument("--language", choices=VARIANTS, default="go", help="of the three workers")
     parser.add_argument("--rounds", type=int, default=3, help="the slowest is reported")
     options = parser.parse_args()
     worst_s = 0.0
@@ -74,12 +65,11 @@ def main() -> None:
         with tempfile.TemporaryDirectory() as tmp, contextlib.ExitStack() as stack:
             url = start_store(store, pathlib.Path(tmp), stack)
             endpoints = start_agents(pathlib.Path(tmp), stack, url)
-            env = {**os.environ, "PYTHONPATH": str(ROOT / "clients/python/src")}
-            workers = [Program().run(sys.executable, "-Bc", WORKER, options.shards, env={**env, "ELECTION_ENDPOINTS": endpoint}) for endpoint in endpoints]
-            for worker in workers:
-                stack.callback(worker.kill)
+            group = stack.enter_context(Group(endpoints, count=options.shards, term=15000, fail_back_delay=None, tick=5000))
+            for worker, endpoint in [(group.worker(options.language), endpoint) for endpoint in endpoints]:
+                worker.join(endpoints=endpoint)
             for route, address in ("--store", url), ("--host", ",".join(endpoints)):
-                stops, resumes = zip(*(measure(workers, options.shards, route, address) for _ in range(options.rounds)))
+                stops, resumes = zip(*(measure(group, options.shards, route, address) for _ in range(options.rounds)))
                 print(f"{store:12} {route:8} {max(stops):8.1f} {max(resumes):10.1f}", flush=True)
                 worst_s = max(worst_s, *stops, *resumes)
     sys.exit(worst_s > LIMIT_S)
