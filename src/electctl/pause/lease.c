@@ -100,6 +100,9 @@ static void on_campaign(struct pause_lease *lease, const struct ctl_response *re
         lease->last_drained = 0;
     } else if (lease->is_job) {
         lease->due = mono_add_ms(sent, JOB_POLL_MS);
+        if (!str_starts(str_of(lease->leader), STR(JOBS_CANDIDATE_PREFIX))) {
+            job_text_set(lease->runner, sizeof lease->runner, lease->leader);
+        }
     } else if (token != 0) {
         lease->first_drained = lease->first_drained != 0 ? lease->first_drained : token;
         lease->last_drained = token;
@@ -119,11 +122,13 @@ static bool verify_job(struct pause_lease *lease, const struct ctl_response *res
     bool is_unchanged =
         has_record && lease->record.runner != JOB_RUNNER_UNKNOWN && attempt->started.us == before.us;
     lease->may_have_run = lease->may_have_run || (lease->is_relied_on && !is_unchanged);
-    bool may_be_running = attempt->result == JOB_RESULT_RUNNING &&
-                          lease->record.runner != JOB_RUNNER_COMMAND &&
-                          attempt->started.us != lease->yielded_to.us;
+    bool may_be_running = attempt->result == JOB_RESULT_RUNNING && lease->record.runner != JOB_RUNNER_COMMAND;
+    bool has_yielded = attempt->started.us == lease->yielded_to.us;
+    if (may_be_running && has_yielded) { /* A partitioned runner cannot take its lease back. */
+        job_text_set(lease->expired_leader, sizeof lease->expired_leader, lease->runner);
+    }
     lease->yielded_to = attempt->started;
-    return !may_be_running;
+    return !may_be_running || has_yielded;
 }
 
 static void verify_election(struct pause_lease *lease, const struct ctl_response *response)

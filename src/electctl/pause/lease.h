@@ -44,7 +44,8 @@ struct pause_lease {
     uint64_t first_drained;          /* the range of fencing tokens that are being drained, or 0 */
     uint64_t last_drained;
     struct job_record record;
-    struct wall yielded_to; /* the start of the attempt whose runner has had its chance */
+    char runner[NAME_BYTES_MAX + 1]; /* the last one that the pause has waited for, or "" */
+    struct wall yielded_to;          /* the start of the attempt whose runner has had its chance */
     char checkpoint[JOB_RECORD_BYTES];
 
     bool is_relied_on; /* set by the caller once the pause is in effect */

@@ -32,6 +32,7 @@ struct scripted_step {
 #define ATTEMPT(result) ",`attempt`:{`result`:`" result "`,`started_at`:`2026-01-01T00:00:00Z`}"
 #define FUTURE(member)  ",`" member "`:`2040-01-01T00:00:00Z`"
 #define RESIGNED        STEP(RESIGN, OK, "{}")
+#define YIELDED         WON(9), RECORD(SERVICE ATTEMPT("running")), RESIGNED
 #define ENDED           STEP(RENEW, NOT_FOUND, "{}")
 
 enum { HELD = 1, RAN = 2, EXPIRED = 4, DONE = 8 };
@@ -137,6 +138,9 @@ static void a_job_finishes_and_keeps_its_own_pause(void **state)
         {{WON(9), RECORD(SERVICE ATTEMPT("running")), RESIGNED}, 0},
         {{WON(9), RECORD(SERVICE ATTEMPT("running")), RESIGNED, WON(10), RECORD(SERVICE ATTEMPT("running"))},
          HELD},
+        {{LOST("a", 7), YIELDED, WON(10), RECORD(SERVICE ATTEMPT("running"))}, HELD | EXPIRED},
+        {{LOST("a", 7), YIELDED, WON(11), RECORD(SERVICE ATTEMPT("succeeded"))}, HELD},
+        {{LOST("electctl/jobs.1", 7), YIELDED, WON(10), RECORD(SERVICE ATTEMPT("running"))}, HELD},
         {{START, WON(9), RECORD(SERVICE)}, HELD},
         {{START, WON(9), RECORD("")}, HELD | RAN},
         {{START, WON(9), STEP(GET_CHECKPOINT, NOT_FOUND, "{}")}, HELD | RAN},
