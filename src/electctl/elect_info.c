@@ -104,6 +104,8 @@ static void print_summary(const struct ctl_response *response)
         output_table_add(&table, STYLE_FAINT, "expires in");
         output_table_add(&table, STYLE_PLAIN,
                          output_duration_ms(response_number(response, "expires_in"), span));
+    }
+    if (leader[0] != '\0' && strcmp(leader, NAME_DISPUTED) != 0) { /* no election has granted that lease */
         output_table_add(&table, STYLE_FAINT, "term");
         output_table_add(&table, STYLE_PLAIN, output_duration_ms(response_number(response, "term"), span));
         add_timestamp(&table, "elected", response_text(response, "elected_at"));

@@ -83,6 +83,26 @@ def test_a_disputed_lease_blocks_only_its_election(clock, agent, nodes, shell):
     assert campaign(agent, "report", "bob")[1]["leader"] == DISPUTED
 
 
+@pytest.mark.thorough
+def test_a_pause_reports_a_disputed_lease_and_does_not_drain_it(clock, agent, nodes):
+    dispute(clock, agent, nodes, "job")
+    code, out, err = Electctl(agent).run("pause", "job", "--wait=2s", "--", "echo", "migrating", advance=30)
+    assert (code, out) == (73, "") and "blocked by a disputed lease" in err and "cannot release" not in err, err
+    assert "1970-" not in Electctl(agent).run("elect", "info", "job")[1]
+
+
+@pytest.mark.thorough
+def test_a_cron_job_reports_the_dispute_that_it_finds(agent, nodes):
+    lead_everywhere(agent, nodes, "job", "alice", HOUR)
+    nodes[0].shut_down()
+    assert resign(agent, "job", "alice")[0] == 200
+    agent.stop()
+    restart(*nodes[1:])
+    nodes[0].start()
+    code, out, err = Electctl().run("run", "other", "--store", urls(nodes), "--wait=20s", "--", "echo", "ran", advance=40)
+    assert (code, out) == (0, "ran\n") and "disputed lease" in err and "holder=alice" in err, err
+
+
 def test_no_candidate_can_take_the_name_of_a_disputed_lease(agent, nodes):
     for status, answer in (campaign(agent, "job", DISPUTED), extend(agent, "job", DISPUTED),
                            agent.json("PUT", "/election/job", {"leader": DISPUTED, "term": 5000}),

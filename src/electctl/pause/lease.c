@@ -96,6 +96,9 @@ static void on_campaign(struct pause_lease *lease, const struct ctl_response *re
     } else if (lease->leader[0] == '\0') {
         char block[BLOCK_TEXT_BYTES];
         (void)error_set(&lease->error, EA_HELD, "%s", describe_block(response, block));
+    } else if (strcmp(lease->leader, NAME_DISPUTED) == 0) { /* No process would respond to a drain. */
+        lease->last_drained = 0;
+        (void)error_set(&lease->error, EA_HELD, "blocked by a disputed lease; see electctl elect info");
     } else if (pause_id(str_of(lease->leader)).n > 0) {
         lease->last_drained = 0;
     } else if (lease->is_job) {

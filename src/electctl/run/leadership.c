@@ -57,9 +57,10 @@ static void on_log(void *user, enum election_level level, const char *message,
     target_translate(l->run->invocation, text, sizeof text, line);
     /*
      * Show libelection's warnings only with --verbose, because `electctl run` reports their consequences
-     * itself. A split brain warning is always shown.
+     * itself. Warnings of split brain and of a disputed lease are always shown.
      */
-    run_log(l->run, strstr(message, "split brain") != NULL ? RUN_ALWAYS : RUN_VERBOSE, "%s", text);
+    bool needs_operator = strstr(message, "split brain") != NULL || strstr(message, "disputed lease") != NULL;
+    run_log(l->run, needs_operator ? RUN_ALWAYS : RUN_VERBOSE, "%s", text);
 }
 
 /* --- called on the supervisor's main thread --- */

@@ -167,6 +167,7 @@ static void read_node(struct examined_server *server, const struct resp_value *v
         return;
     }
     facts->is_empty = !reply.marker.exists;
+    facts->has_marker = reply.marker.exists;
     facts->max_term_ms = reply.max_term_ms;
     if (reply.marker.exists) {
         facts->recovering = reply.evicted || !quorum_marker_matches(&reply.marker, facts->hello.run_id, 0);

@@ -298,10 +298,15 @@ static void check_min_replicas(struct finding_context *context, const struct ser
 }
 
 /* Reports the type of deployment and the guarantee that applies to it. */
-static void describe_setup(struct finding_context *context, const struct server_facts *facts, size_t nodes)
+static void describe_setup(struct finding_context *context, const struct server_facts *facts, size_t nodes,
+                           bool is_degraded)
 {
     bool cluster = context->options->redis.mode == REDIS_CLUSTER;
-    if (nodes > 1) {
+    if (nodes > 1 && is_degraded) {
+        emit(context, REDIS_GOOD,
+             "quorum of %zu independent nodes: at most one leader; stop no other server until all are ready",
+             nodes);
+    } else if (nodes > 1) {
         emit(context, REDIS_GOOD,
              "quorum of %zu independent nodes: at most one leader, and elections continue with %zu down",
              nodes, nodes / 2);
@@ -337,10 +342,12 @@ static bool check_ready_majority(struct finding_context *context, const struct s
     size_t empty = 0;
     int64_t term_ms = 0;
     for (const struct server_facts *facts = all; facts < all + n; facts++) {
+        /* A server that rejects writes cannot recover, but the others can copy its data if that is intact. */
+        bool is_intact = facts->has_marker && !facts->recovering;
         if (facts->position == shard && facts->responds && facts->hello.master &&
-            facts->rejection[0] == '\0') {
+            (facts->rejection[0] == '\0' || is_intact)) {
             running++;
-            ready += !facts->recovering && !facts->is_empty;
+            ready += !facts->recovering && !facts->is_empty && facts->rejection[0] == '\0';
             empty += facts->is_empty;
             term_ms = facts->max_term_ms > term_ms ? facts->max_term_ms : term_ms;
         }
@@ -391,6 +398,7 @@ void findings_report(const struct server_facts *facts, size_t n, size_t shards,
     size_t nodes = cluster ? options->redis.n_urls : n / shards;
     bool is_node_usable = true;
     bool has_old_redis = false;
+    bool is_degraded = false;
     bool lacks_quorum = false;
     size_t usable[REDIS_SERVERS_MAX] = {0};
     for (size_t i = 0; i < n; i++) {
@@ -402,6 +410,7 @@ void findings_report(const struct server_facts *facts, size_t n, size_t shards,
         } else {
             usable[facts[i].position] += is_usable;
         }
+        is_degraded |= !is_usable || facts[i].recovering;
         has_old_redis |= facts[i].responds && facts[i].major < 7;
     }
     for (size_t i = 0; i < shards; i++) {
@@ -420,7 +429,7 @@ void findings_report(const struct server_facts *facts, size_t n, size_t shards,
         emit(&context, REDIS_WRONG, "no quorum: %zu of %zu %s must be usable", nodes / 2 + 1, nodes,
              cluster ? "clusters, each with all of its primaries," : "nodes");
     } else if (!is_recovering) {
-        describe_setup(&context, facts, nodes);
+        describe_setup(&context, facts, nodes, is_degraded);
     }
     if (has_old_redis) {
         emit(&context, REDIS_NOTE, "before Redis 7.0 some commands are replaced by scripts, which is slower");

@@ -37,6 +37,7 @@ struct server_facts {
     /* true if the server has not finished recovering from a possible data loss, or has evicted keys */
     bool recovering;
     bool is_empty;       /* it has no marker, so it is new or has lost all data */
+    bool has_marker;     /* neither this nor is_empty is set if the marker was not read */
     int64_t max_term_ms; /* the longest term that was ever used */
     int64_t holdoff_ms;  /* the remaining duration of a hold-off, if one is in effect */
     /* the same, for an election with the longest recent term */

@@ -129,7 +129,7 @@ static void one_shard_without_a_majority_is_too_few(void **state)
 static void a_quorum_needs_a_ready_majority(void **state)
 {
     static const struct {
-        const char *nodes; /* up, recovering, empty, down or full */
+        const char *nodes; /* up, recovering, empty, down, or full; F is full but intact */
         const char *finding;
     } rows[] = {{"uur", NULL},
                 {"uue", NULL},
@@ -141,6 +141,7 @@ static void a_quorum_needs_a_ready_majority(void **state)
                 {"uee", "within seconds"},
                 {"urd", "indefinitely"},
                 {"urf", "indefinitely"},
+                {"urF", "within seconds"},
                 {"rrd", "longest term (60 s"},
                 {"ref", "longest term (60 s"}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -151,7 +152,8 @@ static void a_quorum_needs_a_ready_majority(void **state)
             facts[k].recovering = rows[i].nodes[k] == 'r';
             facts[k].is_empty = rows[i].nodes[k] == 'e';
             facts[k].responds = rows[i].nodes[k] != 'd';
-            facts[k].rejection[0] = rows[i].nodes[k] == 'f' ? 'x' : '\0';
+            facts[k].has_marker = strchr("urF", rows[i].nodes[k]) != NULL;
+            facts[k].rejection[0] = strchr("fF", rows[i].nodes[k]) != NULL ? 'x' : '\0';
         }
         findings_report(facts, 3, 1, &options);
         assert_int_equal(strstr(told, "wrong all: no election is possible") != NULL, rows[i].finding != NULL);
