@@ -205,6 +205,33 @@ def test_a_leader_that_does_not_stop_fails_the_pause(site: Agent, start: Start, 
     clock.jump(61)
     assert command.ended() == NOT_STOPPED and 'cannot pause slow (led by "ann"): the lease expired' in command.output
     assert "migrating" not in command.output and not leader_of(site, "idle") and not leader_of(site, "slow")
+    assert "use a longer --drain" in command.output
+
+
+@pytest.mark.repetition
+def test_a_job_that_loses_its_lease_fails_the_pause(site: Agent, start: Start, clock: clocks.Clock) -> None:
+    token = campaign(site, "report", "ann", LONG)[1]["token"]
+    attempt = {"result": "running", "started_at": "2020-01-01T00:00:00Z"}
+    record = json.dumps({"job": {"runner": "service", "due_at": "2020-01-01T00:00:00Z", "attempt": attempt}})
+    assert site.json("PUT", "/elections/default/report/checkpoint", {"leader": "ann", "token": token, "value": record})[0] == 200
+    command = pause(start, site, "report", *MIGRATE)
+    wait_for(lambda: "pause@" in str(site.json("GET", "/elections/default/report")[1]), "the pause to campaign", 30)
+    clock.wait_for(lambda: command.log, "the lease to expire", 200)
+    assert command.ended() == NOT_STOPPED and 'cannot pause report (led by "ann"): the lease expired' in command.output
+    assert "--drain" not in command.output
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("selection, recovers, status", [("--all", False, WORK_RAN), ("--all", True, 3), ("orders", False, 3)])
+def test_all_needs_a_last_check_for_new_work(site: Agent, start: Start, clock: clocks.Clock, selection: str, recovers: bool, status: int) -> None:
+    campaign(site, "orders.member-0", "ann", 10 * LONG, metadata="2")
+    command = shows(pause(start, site, selection, *MIGRATE), "migrating")
+    site.stop()
+    shows(command, "warning: cannot check")
+    if recovers:
+        site.start()
+    assert finish(command, 3) == status, command.output
+    assert ("new work may have run" in command.output) == ("the command exited with status 3" in command.output) == (status == WORK_RAN)
 
 
 def test_a_running_job_finishes_and_raises_no_alert(site: Agent, start: Start) -> None:

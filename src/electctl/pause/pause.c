@@ -110,6 +110,12 @@ static bool has_expired_leader(const struct pause_lease *lease, struct mono now)
     return lease->expired_leader[0] != '\0';
 }
 
+/* A job is never drained. */
+static bool has_expired_drain(const struct pause_lease *lease, struct mono now)
+{
+    return has_expired_leader(lease, now) && !lease->is_job;
+}
+
 /* Two pauses that start together can each get some of the leases. The one with the higher ID starts over. */
 static bool must_yield(const struct pause_lease *lease, struct mono now)
 {
@@ -231,10 +237,11 @@ static int check_progress(struct pause_state *state, struct mono deadline)
         pause_report("cannot pause %s", state->names.p);
         return STATUS_REJECTED;
     }
+    bool suggests_drain = find(state, has_expired_drain, false);
     if (find(state, has_expired_leader, true)) {
         pause_report("cannot pause %s: the lease expired before the leader stopped, so its work may still be "
-                     "running; check that process, and use a longer --drain if it is alive",
-                     state->names.p);
+                     "running; check that process%s",
+                     state->names.p, suggests_drain ? ", and use a longer --drain if it is alive" : "");
         return STATUS_NOT_STOPPED;
     }
     if (!mono_before(time_now(), deadline) && find(state, is_pending, true)) {
@@ -354,6 +361,9 @@ static int hold(struct pause_state *state)
     if (!state->is_list_failing) {
         add_new_work(state);
     }
+    if (state->is_list_failing && state->options->all) { /* The exit status depends on this retry. */
+        add_new_work(state);
+    }
     for (size_t i = 0; (lease = pause_holder_at(state->holder, i)) != NULL; i++) {
         lease->may_have_run = lease->may_have_run || is_pending(lease, time_now());
     }
@@ -405,8 +415,15 @@ static int attempt_pause(struct pause_state *state, json_t *targets)
         status = hold(state);
     }
     release(state);
-    if (find(state, may_have_run, false)) {
+    bool had_gap = find(state, may_have_run, false);
+    bool is_unchecked = state->is_list_failing && state->options->all;
+    if (had_gap) {
         pause_report("work may have run during the pause: %s", state->names.p);
+    }
+    if (is_unchecked) {
+        pause_report("new work may have run during the pause: the last check for newly deployed work failed");
+    }
+    if (had_gap || is_unchecked) {
         if (state->command != NULL) {
             pause_report("the command exited with status %d", status);
         }
