@@ -65,6 +65,12 @@ static void node(void *arg, unsigned index, enum quorum_node_state state, const 
     struct redis_group *group = arg;
     group->members[index].state = state;
     group->members[index].wire.is_checked = state == QUORUM_NODE_READY || state == QUORUM_NODE_RECOVERING;
+    size_t n_nodes = group->worker->store->deployment.n_nodes;
+    size_t recovering = 0;
+    for (size_t i = 0; i < n_nodes; i++) {
+        recovering += group->members[i].state == QUORUM_NODE_RECOVERING;
+    }
+    group->had_joint_recovery = group->had_joint_recovery || recovering > n_nodes / 2;
     health_report_member(group, index, state, reason);
 }
 

@@ -37,6 +37,7 @@ struct redis_group {
     struct mono fired_at;
     struct mono used_until; /* in cluster mode, the group can be freed after this time */
     struct mono created_at;
+    bool had_joint_recovery; /* true once a majority has been recovering at the same time */
     struct loop_task update;
     /* Commands for members that have no usable server. They are dropped at the end of the loop iteration. */
     struct redis_queue unrouted;

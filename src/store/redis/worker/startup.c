@@ -8,6 +8,16 @@
 #define STARTUP_MAX_MS  1000
 #define STARTUP_POLL_MS 2
 
+/*
+ * The nodes of a new deployment or slot recover together, and a distant one is ready one round trip after the others.
+ * A minority that has lost data takes too long to wait for.
+ */
+static bool is_joining(const struct redis_member *member)
+{
+    return member->state == QUORUM_NODE_CHECKING ||
+           (member->state == QUORUM_NODE_RECOVERING && member->group->had_joint_recovery);
+}
+
 static bool is_connecting(const struct redis_server *server)
 {
     if (server->down_reason[0] != '\0') {
@@ -20,7 +30,7 @@ static bool is_connecting(const struct redis_server *server)
         return true; /* the cluster's slot map has not arrived yet */
     }
     for (const struct redis_member *member = server->members; member != NULL; member = member->next) {
-        if (member->state == QUORUM_NODE_CHECKING) {
+        if (is_joining(member)) {
             return true;
         }
     }
@@ -70,7 +80,7 @@ bool redis_startup_delays(struct redis_worker *worker, const struct election_req
     }
     const struct redis_group *group = group_of(worker, request->kind, request->election);
     for (size_t i = 0; i < store->deployment.n_nodes; i++) {
-        if (group->members[i].state == QUORUM_NODE_CHECKING) {
+        if (is_joining(&group->members[i])) {
             return mono_before(loop_now(worker->loop), mono_add_ms(group->created_at, STARTUP_MAX_MS));
         }
     }
