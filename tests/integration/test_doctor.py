@@ -43,7 +43,7 @@ def is_new(node):
 
 
 def test_a_deployment_that_is_well_stays_as_it_is(agents, servers, clock):  # noqa: F811
-    nodes = servers(3)
+    nodes = servers(3, "--appendonly", "yes")
     fresh = [node.call("DBSIZE") for node in nodes]
     nobody = Electctl()
     assert findings(nobody, "--redis", urls(nodes), host=f"127.0.0.1:{free_port()}")[0] == NO  # it was named
