@@ -12,8 +12,8 @@ static const char *const delay_texts[] = {
     [DELAY_UNREADABLE] = "too few ready nodes returned a valid reply for an active lease",
     [DELAY_REJECTED] = "the node did not accept an active lease",
     [DELAY_UNVERIFIED] = "a lease is on too few ready nodes to verify it, and must be renewed or expire",
-    [DELAY_OLD_GRANT] = "a recovering node has a lease that the ready nodes cannot verify, and that must be "
-                        "renewed or expire",
+    [DELAY_OLD_GRANT] = ("a recovering node has a lease that the ready nodes cannot verify, and that must be "
+                         "renewed or expire"),
     [DELAY_TAKEOVER] = "another thread or process started its recovery and has not finished",
     [DELAY_SCAN] = "the nodes are being scanned for active leases",
     [DELAY_COPY] = "checkpoints and options are being copied to it",
