@@ -65,7 +65,7 @@ static void passed_sockets_wait_for_the_store_for_10_seconds(void **state)
 
 static void only_a_private_agent_waits_for_the_slower_nodes(void **state)
 {
-    for (unsigned is_private = 0; is_private <= 1; is_private++) {
+    for (size_t is_private = 0; is_private <= 1; is_private++) {
         fixture_init();
         struct private_port port = {.fd = -1};
         struct agent_worker worker = {.loop = fixture.loop};
