@@ -323,6 +323,7 @@ def main() -> int:
     options = parser.parse_args()
     if options.pattern and "libraries" in (options.only or []):
         parser.error("-k does not apply to --only libraries; select tests with the library's own test command")
+    options.all &= not options.sample  # `make test-all` always passes --all
     wanted = options.only or (["release", "asan", "tsan"] if options.all or options.rest else ["release", "asan"] if options.sample else ["release"])
     if not options.only and not options.pattern:
         wanted += ["lint", "libraries", *(["archive"] if options.all or options.rest else [])]
