@@ -66,7 +66,7 @@ def run_main(directory: pathlib.Path, arguments: str, files: dict[str, str], pat
 
 @pytest.mark.parametrize("arguments, passes", [
     ("", {"lint"}), ("--all", {"lint", "release archive"}), ("--rest", {"lint", "release archive"}), ("--only archive -k name", {"release archive"}),
-    ("--sample", {"lint"}), ("--sample --build-only", set()), ("-k name", set()), ("--only release -k name", set()), ("--all -k name", set())])
+    ("--all --sample", {"lint"}), ("--sample --build-only", set()), ("-k name", set()), ("--only release -k name", set()), ("--all -k name", set())])
 def test_the_archive_and_lint_run_only_in_a_whole_run_or_on_request(tmp_path: pathlib.Path, arguments: str, passes: set[str]) -> None:
     titles = {line.partition(":")[0] for line in run_main(tmp_path, arguments, {}, ONLY_PASSES).splitlines()}
     assert titles & {"lint", "release archive"} == passes
