@@ -170,6 +170,9 @@ func (j *Jobs) Add(name, schedule string, function JobFunc, opts JobOptions) err
 	one := &job{owner: j, plan: newPlan(parsed, e.opts.Name, opts.Attempts, now), function: function, timeout: opts.Timeout}
 	one.session = &session{opts: &e.opts, client: e.client, health: &e.health, failures: failureLog{opts: &e.opts}, forJob: true, onFailure: j.requestFailed}
 	j.jobs[name] = one
+	if mustMatch, next := parsed.dayFieldsWarning(int64(now / second)); mustMatch != "" {
+		e.opts.Logger.Warn(dayFieldsMessage, "must_match", mustMatch, "next", next)
+	}
 	return nil
 }
 

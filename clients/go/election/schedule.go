@@ -19,6 +19,9 @@ const (
 	sunday           = 7
 )
 
+const dayFieldsMessage = "schedule restricts both day of month and day of week, which other schedulers combine" +
+	" differently; restrict only the day of week, and check the date in the function"
+
 var (
 	intervalSyntax = regexp.MustCompile(`^(\d+h)?(\d+m)?(\d+s)?$`)
 	cronMacros     = map[string]string{
@@ -86,6 +89,29 @@ func (s *schedule) latest(t int64) int64 {
 	return low - 1
 }
 
+// dayFieldsWarning returns the fields of dayFieldsMessage, which are empty if it does not apply.
+func (s *schedule) dayFieldsWarning(t int64) (mustMatch, next string) {
+	words := strings.Fields(s.text)
+	if len(words) < len(cronFields) {
+		return "", ""
+	}
+	mustMatch = "either"
+	for _, word := range []string{words[len(words)-3], words[len(words)-1]} {
+		if word == "*" || word == "?" || word == "*/1" {
+			return "", ""
+		}
+		if word[0] == '*' {
+			mustMatch = "both"
+		}
+	}
+	var times [3]string
+	for i := range times {
+		t = s.next(t)
+		times[i] = time.Unix(t, 0).UTC().Format(time.RFC3339)
+	}
+	return mustMatch, strings.Join(times[:], ", ")
+}
+
 func loadZone(name string) (*time.Location, error) {
 	if n := len(name); n >= 2 && name[0] == name[n-1] && (name[0] == '"' || name[0] == '\'') {
 		name = name[1 : n-1]
@@ -129,7 +155,8 @@ func parseCron(words []string, zone *time.Location) (func(start, end int64) int6
 		hint := ""
 		if len(words) == 6 || len(words) == 7 {
 			hint = "; remove the seconds field (first in Spring and Quartz) and the year field (sixth in EventBridge, seventh in Quartz)," +
-				" and write days of the week as names, because 1 is Sunday in Quartz and EventBridge"
+				" and write days of the week as names, because 1 is Sunday in Quartz and EventBridge" +
+				"; for an interval in seconds, use @every, as in @every 10s"
 		}
 		return nil, fmt.Errorf("expected 5 fields (minute, hour, day of month, month, day of week), got %d%s", len(words), hint)
 	}

@@ -2,6 +2,7 @@ package election
 
 import (
 	"encoding/json"
+	"log/slog"
 	"os"
 	"reflect"
 	"strconv"
@@ -31,7 +32,7 @@ func nonEmpty[T any](t *testing.T, rows T) T {
 }
 
 type scheduleTable struct {
-	Times, Stored, Invalid []struct {
+	Times, Stored, Days, Invalid []struct {
 		Schedule, Zone, Text, Error string
 		At, Latest, Next            time.Time
 	}
@@ -51,6 +52,22 @@ func TestTheStoredTextOfASchedule(t *testing.T) {
 	for _, row := range nonEmpty(t, fromJSON[scheduleTable](vectors("schedules.json")).Stored) {
 		if s := must(parseSchedule(row.Schedule, row.Zone, time.Now().Unix())); s.text != row.Text {
 			t.Errorf("got %q, want %q", s.text, row.Text)
+		}
+	}
+}
+
+func TestTwoDayFieldsCauseOneWarning(t *testing.T) {
+	for _, row := range nonEmpty(t, fromJSON[scheduleTable](vectors("schedules.json")).Days) {
+		mustMatch, next := must(parseSchedule(row.Schedule, "", row.At.Unix())).dayFieldsWarning(row.At.Unix())
+		if got := strings.TrimSpace(mustMatch + " " + next); got != row.Text {
+			t.Errorf("%q: got %q, want %q", row.Schedule, got, row.Text)
+		}
+		var output strings.Builder
+		opts := localOptions
+		opts.Logger = slog.New(slog.NewTextHandler(&output, nil))
+		err := must(NewJobs(JobsOptions{Options: opts})).AddFunc("report", row.Schedule, func(_, _ time.Time) error { return nil }, JobOptions{})
+		if err != nil || strings.Count(output.String(), dayFieldsMessage) != min(len(row.Text), 1) {
+			t.Errorf("%q: got %v and the log %q", row.Schedule, err, output.String())
 		}
 	}
 }

@@ -3,7 +3,7 @@ from operator import itemgetter
 import pytest
 from vectors import load, milliseconds
 
-from election_agent import ConfigError
+from election_agent import ConfigError, Jobs
 from election_agent._schedule import Schedule
 
 TABLE = load("schedules.json")
@@ -26,3 +26,13 @@ def test_an_invalid_schedule_is_rejected_with_its_cause(row: dict[str, str]) -> 
     with pytest.raises(ConfigError) as error:
         Schedule(row["schedule"], row.get("zone")).next(1_750_000_000)
     assert row["error"] in str(error.value)
+
+
+@pytest.mark.parametrize("row", TABLE["days"], ids=itemgetter("schedule"))
+def test_two_day_fields_cause_one_warning(
+    row: dict[str, str], caplog: pytest.LogCaptureFixture
+) -> None:
+    fields = Schedule(row["schedule"]).day_fields_warning(milliseconds(row["at"]) // 1000)
+    assert " ".join(fields.values()) == row["text"]
+    Jobs(endpoints="local://").add("report", row["schedule"], lambda _lease, _at: None)
+    assert caplog.text.count("schedule restricts both") == bool(fields)

@@ -11,7 +11,7 @@ import { Slots } from './job-slots.js'
 import { warnAboutLimits } from './limits.js'
 import { CLOSED_MESSAGE } from './monitor.js'
 import { type Config, createLog, type ElectionOptions, pathOf, resolveOptions } from './options.js'
-import { Schedule } from './schedule.js'
+import { DAY_FIELDS_WARNING, Schedule } from './schedule.js'
 import { WORST_PRIORITY } from './session.js'
 import { onAbort, sleep, startStopwatch, type Stopwatch } from './timing.js'
 import { checkLimit } from './watchdog.js'
@@ -133,14 +133,17 @@ export class Jobs {
     checkFunction('work', work)
     checkCount('attempts', attempts)
     if (timeoutMs !== undefined) checkLimit('timeoutMs', timeoutMs)
-    let plan
+    let times, plan
     try {
-      plan = new Plan(new Schedule(schedule, zone), config.name, attempts, Date.now())
+      times = new Schedule(schedule, zone)
+      plan = new Plan(times, config.name, attempts, Date.now())
       plan.decide(undefined, Date.now()) // throws if no time matches in this zone
     } catch (error) {
       throw new ConfigError(`invalid schedule for job "${name}": ${messageOf(error)}`)
     }
     warnAboutLimits(config, name)
+    const fields = times.dayFieldsWarning(Math.floor(Date.now() / 1000))
+    if (fields) config.log('warn', DAY_FIELDS_WARNING, fields)
     const task = { work, timeoutMs, afterRun }
     const client = new Client(config, 'lease', this.#client)
     this.#jobs.set(name, new Job(config, client, plan, task, this.#runtime))

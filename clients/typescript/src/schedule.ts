@@ -3,13 +3,17 @@
 // Times are Unix times in seconds. A local time is a Unix time plus the zone's UTC offset.
 import { ConfigError } from './errors.js'
 
+export const DAY_FIELDS_WARNING =
+  'schedule restricts both day of month and day of week, which other schedulers combine' +
+  ' differently; restrict only the day of week, and check the date in the function'
+
 const MAX_BYTES = 200
 const DAY = 86_400
 const HORIZON = 41 * 366 * DAY // February 29 can take 40 years to fall on a given day of the week
 const EXTRA_FIELDS_HINT =
   '; remove the seconds field (first in Spring and Quartz) and the year field (sixth in' +
   ' EventBridge, seventh in Quartz), and write days of the week as names, because 1 is Sunday in' +
-  ' Quartz and EventBridge'
+  ' Quartz and EventBridge; for an interval in seconds, use @every, as in @every 10s'
 const UTC_NAMES = ['UTC', 'GMT', 'Etc/UTC', 'Etc/GMT']
 // ICU also accepts names that electctl does not know. Its BST is Bangladesh, and its AST is Alaska.
 const NONSTANDARD_ZONE = /^(?!CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|UTC|WET)[A-Z]{3}$|^[+-]/i
@@ -95,6 +99,16 @@ export class Schedule {
     }
     return found ?? neverMatches()
   }
+
+  /** Returns the fields of DAY_FIELDS_WARNING, if it applies. */
+  dayFieldsWarning(time: number): Record<string, string> | undefined {
+    if (!(this.#times instanceof Cron) || !this.#times.mustMatch) return undefined
+    const times = Array.from({ length: 3 }, () => {
+      time = this.next(time)
+      return new Date(time * 1000).toISOString().replace('.000', '')
+    })
+    return { must_match: this.#times.mustMatch, next: times.join(', ') }
+  }
 }
 
 function neverMatches(): never {
@@ -119,6 +133,8 @@ function every(text: string): Times {
  * moment of the change, and a repeated time runs once.
  */
 class Cron implements Times {
+  /** How the day fields combine, if both are restricted. */
+  readonly mustMatch?: 'both' | 'either'
   readonly #seconds: number[] // since midnight, in ascending order
   readonly #fixed: boolean
   readonly #matchesDay: (local: number) => boolean
@@ -141,6 +157,9 @@ class Cron implements Times {
     this.#seconds = [...hours]
       .flatMap((hour) => [...minutes].map((minute) => hour * 3600 + minute * 60))
       .sort((a, b) => a - b)
+    if (![texts[2], texts[4]].some((text) => text === '*' || text === '*/1')) {
+      this.mustMatch = anyDay || anyWeekday ? 'both' : 'either'
+    }
     this.#fixed = !anyMinute && !anyHour
     this.#matchesDay = (local) => {
       const date = new Date(local * 1000)

@@ -14,6 +14,10 @@ from zoneinfo import ZoneInfo
 from ._errors import ConfigError
 
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+DAY_FIELDS_WARNING = (
+    "schedule restricts both day of month and day of week, which other schedulers combine"
+    " differently; restrict only the day of week, and check the date in the function"
+)
 
 _MAX_BYTES = 200
 _DAY = 86400
@@ -22,7 +26,7 @@ _MAX_INTERVAL = 366 * _DAY
 _EXTRA_FIELDS_HINT = (
     "; remove the seconds field (first in Spring and Quartz) and the year field (sixth in"
     " EventBridge, seventh in Quartz), and write days of the week as names, because 1 is Sunday in"
-    " Quartz and EventBridge"
+    " Quartz and EventBridge; for an interval in seconds, use @every, as in @every 10s"
 )
 _UTC_NAMES = ("UTC", "GMT", "Etc/UTC", "Etc/GMT")
 _ZONE_PREFIXES = ("CRON_TZ=", "TZ=")
@@ -87,6 +91,17 @@ class Schedule:
             raise ConfigError("the expression never matches in this time zone")
         return found
 
+    def day_fields_warning(self, time: int) -> dict[str, str]:
+        """Return the fields of DAY_FIELDS_WARNING, which are empty if it does not apply."""
+        if not isinstance(self._times, _Cron) or not self._times.restricts_both_days:
+            return {}
+        times = []
+        for _ in range(3):
+            time = self.next(time)
+            times.append(f"{EPOCH + timedelta(seconds=time):%Y-%m-%dT%H:%M:%SZ}")
+        must_match = "both" if self._times.needs_both_days else "either"
+        return {"must_match": must_match, "next": ", ".join(times)}
+
 
 class _Every:
     """The multiples of an interval since 1970."""
@@ -121,7 +136,8 @@ class _Cron:
         self._weekdays = {day % _SUNDAY for day in weekdays}
         self._seconds = sorted(hour * 3600 + minute * 60 for hour in hours for minute in minutes)
         self._fixed = not words[0].startswith("*") and not words[1].startswith("*")
-        self._needs_both_days = words[2].startswith("*") or words[4].startswith("*")
+        self.needs_both_days: bool = words[2].startswith("*") or words[4].startswith("*")
+        self.restricts_both_days: bool = {words[2], words[4]}.isdisjoint(("*", "*/1"))
         self._zone = zone
         # Dates and days of the week repeat every 28 years.
         if not any(self._matches_day(day * _DAY) for day in range(28 * 366)):
@@ -153,7 +169,7 @@ class _Cron:
     def _matches_day(self, local: int) -> bool:
         date = EPOCH + timedelta(seconds=local)
         day, weekday = date.day in self._days, date.isoweekday() % _SUNDAY in self._weekdays
-        matches = (day and weekday) if self._needs_both_days else (day or weekday)
+        matches = (day and weekday) if self.needs_both_days else (day or weekday)
         return matches and date.month in self._months
 
     def _seek_in_day(self, local: int) -> tuple[int, bool]:

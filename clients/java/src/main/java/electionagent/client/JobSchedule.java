@@ -22,6 +22,10 @@ import java.util.stream.LongStream;
  * seconds. A local time is a Unix time plus the zone's UTC offset. This class is immutable.
  */
 final class JobSchedule {
+  static final String DAY_FIELDS_WARNING =
+      "schedule restricts both day of month and day of week, which other schedulers combine"
+          + " differently; restrict only the day of week, and check the date in the function";
+
   private static final int MAX_BYTES = 200;
   private static final long DAY = 86_400;
   // February 29 can take 40 years to fall on a given day of the week.
@@ -33,7 +37,8 @@ final class JobSchedule {
   private static final String EXTRA_FIELDS_HINT =
       "; remove the seconds field (first in Spring and Quartz) and the year field (sixth in"
           + " EventBridge, seventh in Quartz), and write days of the week as names, because 1 is"
-          + " Sunday in Quartz and EventBridge";
+          + " Sunday in Quartz and EventBridge; for an interval in seconds, use @every, as in"
+          + " @every 10s";
   private static final String MONTHS =
       "january february march april may june july august september october november december";
   private static final String WEEKDAYS = "sunday monday tuesday wednesday thursday friday saturday";
@@ -92,6 +97,20 @@ final class JobSchedule {
     }
     Config.require(found != NEVER, "the expression never matches in this time zone");
     return found;
+  }
+
+  /** Returns how the day fields combine, or null unless both are restricted. */
+  String mustMatch() {
+    if (times instanceof Cron cron && cron.restrictsBothDays) {
+      return cron.needsBothDays ? "both" : "either";
+    }
+    return null;
+  }
+
+  /** Lists the first three scheduled times after the given time. */
+  String nextTimes(long time) {
+    var found = LongStream.iterate(next(time), this::next).limit(3);
+    return String.join(", ", found.mapToObj(at -> Instant.ofEpochSecond(at).toString()).toList());
   }
 
   private static boolean startsWithZone(List<String> words) {
@@ -160,6 +179,7 @@ final class JobSchedule {
     private final BitSet weekdays;
     private final boolean fixed;
     private final boolean needsBothDays;
+    private final boolean restrictsBothDays;
     private final ZoneRules rules;
 
     Cron(List<String> fields, ZoneRules rules) {
@@ -178,6 +198,8 @@ final class JobSchedule {
       weekdays.set(SUNDAY, weekdays.get(0) || weekdays.get(SUNDAY));
       fixed = !words.get(0).startsWith("*") && !words.get(1).startsWith("*");
       needsBothDays = words.get(2).startsWith("*") || words.get(4).startsWith("*");
+      List<String> everyDay = List.of("*", "*/1");
+      restrictsBothDays = !everyDay.contains(words.get(2)) && !everyDay.contains(words.get(4));
       this.rules = rules;
       // Dates and days of the week repeat every 28 years.
       Config.require(

@@ -120,9 +120,10 @@ public final class Jobs implements AutoCloseable {
     }
     Config.require(!name.isEmpty(), "name: must not be empty");
     Config.require(!jobs.containsKey(name), "name: job \"" + name + "\" has already been added");
+    JobSchedule times;
     JobPlan plan;
     try {
-      var times = new JobSchedule(requireNonNull(schedule, "schedule"), options.zone);
+      times = new JobSchedule(requireNonNull(schedule, "schedule"), options.zone);
       plan = new JobPlan(times, config.name, options.attempts, clock.millis());
       plan.decide(JobRecord.NONE, clock.millis()); // fails if no time matches in this zone
     } catch (ConfigException e) {
@@ -130,6 +131,11 @@ public final class Jobs implements AutoCloseable {
     }
     var election = new Config(config, "/election/", kind, name, config.name);
     new Limits(election).check(kind, name, false);
+    String rule = times.mustMatch();
+    if (rule != null) {
+      String fields = " must_match=" + rule + " next=" + times.nextTimes(clock.millis() / 1000);
+      election.logFields(Logger.Level.WARNING, JobSchedule.DAY_FIELDS_WARNING, fields, null);
+    }
     var code = new JobCall.Code(task, cancelable, options.timeout, afterRun);
     jobs.put(name, new JobRunner(election, new Client(election, client), plan, code, shared));
   }

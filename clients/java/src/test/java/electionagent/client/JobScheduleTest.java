@@ -30,6 +30,15 @@ final class JobScheduleTest {
   }
 
   @TestFactory
+  Stream<DynamicTest> twoDayFieldsCauseWarning() {
+    return TABLE.each("days", row -> {
+      String rule = parse(row).mustMatch();
+      String next = parse(row).nextTimes(row.millis("at") / 1000);
+      assertEquals(row.string("text"), rule == null ? "" : rule + " " + next);
+    });
+  }
+
+  @TestFactory
   Stream<DynamicTest> invalidScheduleIsRejectedWithItsCause() {
     return TABLE.each("invalid", row -> {
       var error = assertThrows(ConfigException.class, () -> parse(row).next(1_750_000_000));
