@@ -129,6 +129,15 @@ def test_schedule_accepts_tabs_and_uses_cron_tz(run_at, agent, monkeypatch):
     assert code == 0 and "ignoring CRON_TZ" not in output
 
 
+def test_an_offset_from_gmt_keeps_its_posix_meaning_with_a_warning(run_at, monkeypatch):
+    code, output = run_at(january(5, 12), "--schedule=CRON_TZ=GMT+3 0 9 * * *", *WORK)
+    assert code == 0 and '"GMT+3" is behind UTC' in output and "2026-01-06T12:00:00Z, 2026-01-07T12:00:00Z, 2026-01-08T12:00:00Z;" in output
+    monkeypatch.setenv("CRON_TZ", "UTC-3")
+    code, output = run_at(january(7, 6), "--schedule=0 9 * * *", *WORK)
+    assert code == 0 and '"UTC-3" is ahead of UTC' in output and "are 2026-01-08T06:00:00Z" in output
+    assert read("work") == "xx"
+
+
 def test_cron_tz_that_cron_ignores_skips_no_run(run_at, monkeypatch):
     monkeypatch.setenv("CRON_TZ", "JST-9")
     for hour in (9, 17):  # in Japan, both would belong to 17:00

@@ -249,9 +249,9 @@ static bool is_on_time(const struct job_plan *plan)
 
 /*
  * Debian's cron passes CRON_TZ to the job but does not use it, so two starts could fall into one period. If the
- * time of the start shows that, the job is planned without the variable.
+ * time of the start shows that, the job is planned without the variable, and the result is false.
  */
-static void check_zone_variable(struct run_state *run, struct scheduling s)
+static bool check_zone_variable(struct run_state *run, struct scheduling s)
 {
     struct job_plan without;
     s.plan = &without;
@@ -262,7 +262,38 @@ static void check_zone_variable(struct run_state *run, struct scheduling s)
                 "ignoring CRON_TZ: the start of job \"%s\" matches --schedule only without it; if your cron "
                 "ignores that variable, remove it",
                 run->invocation->args[0]);
+        return false;
     }
+    return true;
+}
+
+struct next_times {
+    const struct scheduling *scheduling;
+    struct buf text;
+};
+
+static void list_next_times(void *arg)
+{
+    struct next_times *list = arg;
+    time_t t = (time_t)(list->scheduling->now.us / CONFIG_SECOND_US);
+    for (int i = 0; i < 3 && cron_next(&list->scheduling->cron, t, &t); i++) {
+        struct tm utc;
+        char text[32];
+        if (gmtime_r(&t, &utc) != NULL && strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &utc) > 0) {
+            buf_format(&list->text, "%s%s", i > 0 ? ", " : "", text);
+        }
+    }
+}
+
+static void warn_about_sign(const struct run_state *run, const struct scheduling *s, const char *zone)
+{
+    struct next_times list = {s, BUF_EMPTY};
+    zone_call(zone, list_next_times, &list);
+    run_log(run, RUN_ALWAYS,
+            "ambiguous time zone: \"%s\" is %s UTC here, as in POSIX, but the opposite in Spring; the next "
+            "times are %.*s; use a name such as Europe/Berlin",
+            zone, strchr(zone, '+') != NULL ? "behind" : "ahead of", STR_ARG(buf_str(&list.text)));
+    buf_fini(&list.text);
 }
 
 /* Plans a --schedule job. Also sets *term_ms from the schedule, unless --term was specified. */
@@ -283,8 +314,10 @@ static enum err plan_scheduled_job(struct run_state *run, int64_t *term_ms, stru
         return error_set(error, EA_CONFIG,
                          "--schedule: the expression matches too rarely or never in this time zone");
     }
-    if (variable != NULL) {
-        check_zone_variable(run, s);
+    /* TZ needs no warning, because it also sets the local time that the user sees. */
+    bool has_own_zone = variable != NULL ? check_zone_variable(run, s) : s.cron.zone[0] != '\0';
+    if (has_own_zone && zone_has_ambiguous_sign(zone)) {
+        warn_about_sign(run, &s, zone);
     }
     if (!is_given(run, "term")) {
         int64_t quarter_ms = cron_shortest_interval_s(&s.cron) * 1000 / 4;

@@ -70,6 +70,16 @@ enum err zone_check(const char *name, struct error *error)
                              cause);
 }
 
+bool zone_has_ambiguous_sign(const char *name)
+{
+    if ((strncmp(name, "GMT", 3) != 0 && strncmp(name, "UTC", 3) != 0) ||
+        (name[3] != '+' && name[3] != '-')) {
+        return false;
+    }
+    const char *offset = name + 4;
+    return offset[strspn(offset, "0123456789:")] == '\0' && offset[strspn(offset, "0:")] != '\0';
+}
+
 void zone_call(const char *name, void (*function)(void *arg), void *arg)
 {
     char zone[PATH_MAX];

@@ -12,6 +12,9 @@
  */
 enum err zone_check(const char *name, struct error *error) EA_MUST_CHECK;
 
+/* Returns true for a name such as GMT+3, which is behind UTC as a POSIX rule, but ahead of UTC in Java. */
+bool zone_has_ambiguous_sign(const char *name);
+
 /*
  * Calls `function` with `name` as the local time zone, then restores the previous zone. The process must be
  * single-threaded during this call.

@@ -161,6 +161,18 @@ static void shortest_interval_includes_the_night(void **state)
     }
 }
 
+static void only_offsets_from_gmt_or_utc_are_ambiguous(void **state)
+{
+    static const char *const ambiguous[] = {"GMT+3", "UTC-5", "GMT+05:30"};
+    static const char *const clear[] = {"", "GMT", "UTC0", "GMT+00:00", "Etc/GMT+3", "JST-9", "GMT+0BST"};
+    for (size_t i = 0; i < ARRAY_LENGTH(ambiguous); i++) {
+        assert_true(zone_has_ambiguous_sign(ambiguous[i]));
+    }
+    for (size_t i = 0; i < ARRAY_LENGTH(clear); i++) {
+        assert_false(zone_has_ambiguous_sign(clear[i]));
+    }
+}
+
 static void only_utc_and_rules_work_without_zone_files(void **state)
 {
     static const char *const valid[] = {NULL, "", "UTC", ":/etc/localtime", "IST-5:30", HAVANA, LORD_HOWE};
@@ -182,6 +194,7 @@ int main(void)
         cmocka_unit_test(times_follow_cron),
         cmocka_unit_test(times_do_not_depend_on_where_the_search_starts),
         cmocka_unit_test(shortest_interval_includes_the_night),
+        cmocka_unit_test(only_offsets_from_gmt_or_utc_are_ambiguous),
         cmocka_unit_test(only_utc_and_rules_work_without_zone_files),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
