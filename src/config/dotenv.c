@@ -17,6 +17,7 @@ struct dotenv_variable {
     struct dotenv_variable *next;
     struct str name; /* points into the file's text */
     struct buf value;
+    bool unexpanded;
 };
 
 struct dotenv_parser {
@@ -27,6 +28,7 @@ struct dotenv_parser {
     struct dotenv_variable *first; /* list of all entries in the map, for freeing them */
     struct str name;               /* variable name on the current line */
     bool is_agent_variable;
+    bool unexpanded; /* the value contains $NAME of a defined variable */
     struct buf value;
 };
 
@@ -85,6 +87,7 @@ static void remember(struct dotenv_parser *parser)
         parser->first = known;
         map_add(&parser->known, &known->node, str_hash(known->name, 0));
     }
+    known->unexpanded = parser->unexpanded;
     buf_clear(&known->value);
     buf_add_str(&known->value, buf_str(&parser->value));
 }
@@ -122,6 +125,7 @@ static size_t add_reference(struct dotenv_parser *parser, struct str s)
     const struct dotenv_variable *known = set ? NULL : find(parser, name);
     if (!set) {
         set = known != NULL;
+        parser->unexpanded = parser->unexpanded || (set && known->unexpanded);
         value = set ? buf_str(&known->value) : STR("");
     }
     if (dash != NULL && (!set || (or_empty && value.n == 0))) {
@@ -133,6 +137,17 @@ static size_t add_reference(struct dotenv_parser *parser, struct str s)
     return (size_t)(end - s.p) + 1;
 }
 
+static bool starts_with_defined_name(const struct dotenv_parser *parser, struct str s)
+{
+    struct str name = {s.p, 0};
+    struct str value;
+    while (name.n < s.n && is_name_byte(s.p[name.n], name.n == 0)) {
+        name.n++;
+    }
+    return name.n > 0 &&
+           (find(parser, name) != NULL || parser->reader->get_variable(parser->reader->arg, name, &value));
+}
+
 /*
  * Appends the reference or single byte at the start of `s` to the value. Returns the number of bytes
  * consumed.
@@ -141,6 +156,9 @@ static size_t add_next(struct dotenv_parser *parser, struct str s)
 {
     size_t n = str_starts(s, STR("${")) ? add_reference(parser, s) : 0;
     if (n == 0) {
+        if (s.p[0] == '$' && starts_with_defined_name(parser, skip(s, 1))) {
+            parser->unexpanded = true;
+        }
         add(parser, str_from(s.p, 1));
         n = 1;
     }
@@ -227,6 +245,7 @@ static const char *read_value(struct dotenv_parser *parser, struct str value)
     struct str line = line_of(value);
     size_t n = 0;
     buf_clear(&parser->value);
+    parser->unexpanded = false;
     const char *problem = NULL;
     if (line.n > 0 && (line.p[0] == '"' || line.p[0] == '\'')) {
         problem = read_quoted(parser, value, &n);
@@ -298,6 +317,9 @@ static const char *read_entry(struct dotenv_parser *parser)
         read_value(parser, str_from(start, (size_t)(parser->rest.p + parser->rest.n - start)));
     if (problem == NULL) {
         next_line(parser);
+        if (parser->is_agent_variable && parser->unexpanded) {
+            parser->reader->unexpanded(parser->reader->arg, number, parser->name);
+        }
         if (is_name(parser->name)) {
             remember(parser);
             parser->reader->entry(parser->reader->arg, number, parser->name, buf_str(&parser->value));

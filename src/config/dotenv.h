@@ -26,6 +26,11 @@ struct dotenv_reader {
      * Called if the EA_ variable `name` refers to the undefined variable `missing`, which expands to nothing.
      */
     void (*unset)(void *arg, unsigned line, struct str name, struct str missing);
+    /*
+     * Called if the value of the EA_ variable `name` contains $OTHER without braces, and OTHER is defined. OTHER
+     * is not passed, because it could be a part of a password.
+     */
+    void (*unexpanded)(void *arg, unsigned line, struct str name);
     void *arg;
 };
 

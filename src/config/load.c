@@ -301,6 +301,17 @@ static void warn_unset(void *arg, unsigned line, struct str name, struct str mis
          origin, shown);
 }
 
+static void warn_unexpanded(void *arg, unsigned line, struct str name)
+{
+    struct config_loader *loader = arg;
+    char origin[ORIGIN_BYTES];
+    make_origin(origin, loader->file, line, name);
+    warn(loader,
+         "%s contains a $NAME without braces, which is not expanded; write ${NAME}, or use single quotes for "
+         "a literal value",
+         origin);
+}
+
 /*
  * Reads the .env file, if it exists. If .env is a directory, it is ignored, because that is a common name for
  * a Python virtual environment.
@@ -310,7 +321,7 @@ static enum err read_dotenv(struct config_loader *loader)
     if (loader->io->dotenv == NULL) {
         return EA_OK;
     }
-    const struct dotenv_reader reader = {on_dotenv_entry, get_variable, warn_unset, loader};
+    const struct dotenv_reader reader = {on_dotenv_entry, get_variable, warn_unset, warn_unexpanded, loader};
     char shown[CONFIG_SHOWN_PATH_BYTES];
     config_file_format_path(loader->io->dotenv, shown);
     loader->file = shown;

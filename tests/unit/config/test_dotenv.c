@@ -19,9 +19,14 @@ static void keep_unset(void *arg, unsigned line, struct str name, struct str mis
     buf_format(arg, "%u %.*s lacks %.*s|", line, STR_ARG(name), STR_ARG(missing));
 }
 
+static void keep_unexpanded(void *arg, unsigned line, struct str name)
+{
+    buf_format(arg, "%u %.*s unexpanded|", line, STR_ARG(name));
+}
+
 static enum err parse(struct str text, struct buf *out, struct error *error)
 {
-    const struct dotenv_reader reader = {keep_entry, look_up, keep_unset, out};
+    const struct dotenv_reader reader = {keep_entry, look_up, keep_unset, keep_unexpanded, out};
     return dotenv_parse(text, ".env", &reader, error);
 }
 
@@ -93,7 +98,10 @@ static void references_are_replaced(void **state)
     check_entries(STR("EA_A=a${NOWHERE}b\nB=${NOWHERE}"), "1 EA_A lacks NOWHERE|1 EA_A=ab|2 B=|");
     /* Passwords have such signs. */
     check_entries(STR("EA_A=a$HOME${b${x y}$$\nEA_B=\"\\${HOME}\""),
-                  "1 EA_A=a$HOME${b${x y}$$|2 EA_B=${HOME}|");
+                  "1 EA_A unexpanded|1 EA_A=a$HOME${b${x y}$$|2 EA_B=${HOME}|");
+    check_entries(STR("U=a\nURL=\"$U:b\"\nEA_A=${URL}"), "1 U=a|2 URL=$U:b|3 EA_A unexpanded|3 EA_A=$U:b|");
+    check_entries(STR("EA_A=pa$HOMEs$\nEA_B='$HOME'\nEA_C=\"\\$HOME\""),
+                  "1 EA_A=pa$HOMEs$|2 EA_B=$HOME|3 EA_C=$HOME|");
 }
 
 static void values_that_refer_to_each_other_do_not_grow_without_end(void **state)
