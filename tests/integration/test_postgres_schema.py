@@ -143,6 +143,16 @@ def test_two_stores_of_release_0_2_stay_separate(postgres, database):  # noqa: F
     assert job_runs(url, *ONCE) and job_runs(url, *OWN, *ONCE)
 
 
+def test_a_second_role_is_referred_to_the_owner_of_the_schema(postgres, database):  # noqa: F811
+    first, second = f"{database}_1", f"{database}_2"
+    for role in first, second:
+        postgres.sql(f"CREATE ROLE {role} LOGIN PASSWORD '{PASSWORD}' IN ROLE app")
+    assert job_runs(postgres.url(database, first), *OWN)
+    fails_with(postgres.url(database, second), "the schema's owner", "store schema ROLE [PREFIX]", options=OWN)
+    postgres.sql(electctl("store", "schema", second, "election.ela").stdout, database, first)
+    assert job_runs(postgres.url(database, second), *OWN)
+
+
 def test_a_role_that_may_not_create_the_schema(postgres, database):  # noqa: F811
     postgres.sql(f"CREATE ROLE {database} LOGIN PASSWORD '{PASSWORD}'")
     url = postgres.url(database, database)

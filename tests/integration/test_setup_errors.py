@@ -40,3 +40,10 @@ def test_get_pods_reports_why_it_is_disabled(agents: Callable[..., Agent], monke
     status, error = agents("agent", **settings).start().json("GET", "/kube/default/web/pods")
     assert (status, error["code"]) == (501, "NOT_ENABLED")
     assert cause in error["message"] and "missing-file" not in error["message"]
+
+
+def test_the_kubernetes_store_names_the_setting_for_a_kubeconfig(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
+    agent = Agent(tmp_path, DRIVER="kubernetes")
+    assert agent.spawn().ended() == 78
+    assert "set kube.in_cluster=false" in agent.output

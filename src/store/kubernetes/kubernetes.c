@@ -50,6 +50,11 @@ static enum err open_kube(struct kubernetes *self, const struct kubernetes_optio
                                  .shares_backoff = true,
                              },
                              error);
+    if (err == EA_NOT_ENABLED && options->in_cluster) {
+        const struct error cause = *error;
+        (void)error_set(error, err, "%s; to use a kubeconfig, set kube.in_cluster=false (EA_KUBE_IN_CLUSTER)",
+                        cause.text);
+    }
     if (err != EA_OK) {
         /*
          * A missing cluster configuration (EA_NOT_ENABLED) is a configuration error here, because this store
