@@ -25,6 +25,7 @@ base_lib = static_library(
     'str.c',
     'transport.c',
     'tree.c',
+    'url_parameter.c',
     'wheel.c',
   ),
   include_directories: src_inc,

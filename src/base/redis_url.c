@@ -20,3 +20,17 @@ enum redis_scheme redis_url_scheme(struct str url)
     }
     return REDIS_SCHEME_NONE;
 }
+
+bool redis_url_has_tls(struct str url)
+{
+    static const char *const switches[] = {"ssl=true", "ssl=1", "tls=true", "tls=1"};
+    bool tls = redis_url_scheme(url) == REDIS_SCHEME_TLS;
+    struct str part;
+    (void)str_split(&url, '?', &part);
+    while (str_split(&url, '&', &part)) {
+        for (size_t i = 0; i < ARRAY_LENGTH(switches); i++) {
+            tls = tls || str_eq_nocase(part, str_of(switches[i]));
+        }
+    }
+    return tls;
+}

@@ -128,7 +128,7 @@ static enum err check_metrics(struct config *config, const struct config_io *io,
 static bool has_tls_url(const struct config *config)
 {
     for (size_t i = 0; i < config->redis_urls.n; i++) {
-        if (redis_url_scheme(str_of(config->redis_urls.items[i])) == REDIS_SCHEME_TLS) {
+        if (redis_url_has_tls(str_of(config->redis_urls.items[i]))) {
             return true;
         }
     }

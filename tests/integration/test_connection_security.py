@@ -102,3 +102,19 @@ def test_valkey_urls(agents: Callable[..., Agent], secure: Callable[..., list[Tl
     assert connections("--store", urls[1] + "?skip_verify=true", *flags) == [UNVERIFIED]
     assert "hunter2" not in agent.output + Path(f"/proc/{agent.pid}/cmdline").read_text()
     assert "not encrypted" not in agent.output
+
+
+def test_the_tls_parameters_of_other_redis_clients(secure: Callable[..., list[TlsServer]], pki: Path, tmp_path: Path) -> None:  # noqa: F811
+    [node] = secure(1, "--requirepass", "hunter2")
+    (tmp_path / "both.pem").write_text((pki / "client.crt").read_text() + (pki / "client.key").read_text())
+    url = f"redis://hunter2@127.0.0.1:{node.tls_port}?ssl=true&family=0&ssl_certfile={pki}/client.crt&ssl_keyfile={pki}/client.key"
+    trusted, untrusted, name = f"{url}&ssl_ca_certs={pki}/ca.crt", f"{url}&ssl_ca_certs={pki}/other-ca.crt", "--redis-server-name=redis.test"
+    assert job_runs(trusted + "&ssl_cert_reqs=required", name)
+    assert connections("--store", trusted, name) == [VERIFIED]
+    assert connections("--store", trusted + "&ssl_check_hostname=False") == [CA_ONLY]
+    assert connections("--store", node.secure_url() + f"?password=hunter2&ssl_cert_reqs=none&ssl_certfile={tmp_path}/both.pem") == [UNVERIFIED]
+    for cause, *arguments in [("mismatch", trusted), ("self-signed", untrusted + "&ssl_cert_reqs=optional", name),
+                              ("self-signed", untrusted + "&verifyPeer=CA"), ("conflicts with", untrusted, name, f"--tls-ca={pki}/ca.crt")]:
+        result = electctl("doctor", "--store", *arguments)
+        output = result.stdout + result.stderr
+        assert result.returncode != 0 and cause in output and "hunter2" not in output, output

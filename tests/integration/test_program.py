@@ -68,7 +68,7 @@ def test_a_file_wins_over_the_environment_and_a_flag_over_both(tmp_path):
 
 def test_what_the_start_refuses_the_check_refuses(tmp_path):
     settings = [
-        {"EA_REDIS_URLS": "redis://a?password=secret"},
+        {"EA_REDIS_URLS": "redis://a?passwd=secret"},
         {"EA_REDIS_URLS": "redis://:se/cret@a"},
         {"EA_REDIS_URLS": "rediss://127.0.0.1:1", "EA_REDIS_TLS_CA": "missing.pem"},
         {"EA_REDIS_URLS": "redis://a", "EA_REDIS_MODE": "cluster", "EA_KEY_PREFIX": "{a}"},

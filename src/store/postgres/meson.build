@@ -7,7 +7,6 @@ store_postgres_lib = static_library(
     'batch.c',
     'codec.c',
     'connection.c',
-    'critical.c',
     'ddl.c',
     'epoch.c',
     'examine.c',

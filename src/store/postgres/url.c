@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/postgres_url.h"
 #include "base/secret.h"
-#include "store/postgres/critical.h"
+#include "base/url_parameter.h"
 #include "store/postgres/newer.h"
 
 #define INVALID         "store: invalid PostgreSQL URL: "
@@ -186,10 +186,10 @@ static struct str swallowed_name(struct str *value)
 /* Returns true if a parameter that libpq does not know can be ignored with a warning. */
 static bool can_ignore(struct str name, struct str value, bool after_password)
 {
-    bool critical = pg_parameter_is_critical(name) || (after_password && !is_plausible_name(name)) ||
+    bool critical = url_parameter_is_critical(name) || (after_password && !is_plausible_name(name)) ||
                     memmem(value.p, value.n, "search_path", strlen("search_path")) != NULL;
     for (struct str inner; !critical && (inner = swallowed_name(&value)).n > 0;) {
-        critical = pg_parameter_is_critical(inner);
+        critical = url_parameter_is_critical(inner);
     }
     return !critical;
 }
@@ -333,7 +333,7 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
                str_eq(name, STR("schema_search_path")) || str_eq(name, STR("search_path"))) {
         select_schema(t, name, value);
     } else if (is_ignored(name)) {
-        if (str_starts(name, STR("variables")) && pg_parameter_is_critical(name)) {
+        if (str_starts(name, STR("variables")) && url_parameter_is_critical(name)) {
             warn(t->url, WARN_IGNORED, name, printable);
         }
     } else if (translate_tls(t, name, value)) {

@@ -52,6 +52,7 @@ store_redis_lib = static_library(
     'conn/resp.c',
     'conn/sentinel.c',
     'conn/url.c',
+    'conn/url_ignored.c',
     'doctor/examine.c',
     'doctor/findings.c',
     'doctor/seeds.c',

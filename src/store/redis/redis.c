@@ -326,8 +326,20 @@ static void log_start(const struct redis_store *self)
     log_info("redis", "opened", LOG_TEXT("mode", modes[self->redis.mode]),
              LOG_UINT("nodes", self->deployment.n_nodes), LOG_UINT("shards", self->deployment.shards),
              LOG_TEXT("prefix", self->deployment.prefix));
-    if (redis_urls_skip_verify(self->deployment.urls, self->deployment.n_nodes)) {
-        log_warning("redis", REDIS_SKIP_VERIFY_WARNING);
+    const struct redis_url *secure = redis_urls_first_tls(self->deployment.urls, self->deployment.n_nodes);
+    if (secure != NULL && secure->skip_verify) {
+        log_warning(
+            "redis",
+            "Redis certificates are not verified, as the URL specifies, so connections can be intercepted");
+    } else if (secure != NULL && secure->skip_host_name) {
+        log_warning("redis", "Redis host names are not verified, as the URL specifies, so any certificate "
+                             "from a trusted CA is accepted");
+    }
+    for (size_t i = 0; i < self->deployment.n_nodes; i++) {
+        if (self->deployment.urls[i].unknown != NULL) {
+            log_warning("redis", "ignoring an unknown parameter of the Redis URL",
+                        LOG_TEXT("parameter", self->deployment.urls[i].unknown));
+        }
     }
     if (self->deployment.n_nodes == 1) {
         log_warning("redis", "only one Redis node is configured; no leader can be elected while it is down "

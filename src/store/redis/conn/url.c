@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/redis_url.h"
 #include "base/secret.h"
+#include "store/redis/conn/url_ignored.h"
 
 #define SHOWN_BYTES           160
 #define HOST_BYTES_MAX        253
@@ -124,14 +125,33 @@ static const char *add_server(struct redis_url *url, struct str text)
     return problem;
 }
 
-static const char *parse_credentials(struct redis_url *url, struct str text)
+/* What the parser has seen of a URL, for the checks that do not depend on the order of its parts. */
+struct url_parser {
+    struct redis_url *url;
+    bool lone_credential; /* the credentials have no colon */
+    bool has_user_parameter;
+    bool has_password_parameter;
+    bool has_sentinel_tls;
+    bool needs_tls;   /* a parameter is meaningless without TLS */
+    bool needs_chain; /* a parameter requires a verified certificate */
+    bool needs_host_name;
+    struct str rejected; /* the name of an unsupported parameter, if it is safe to print */
+};
+
+/* Credentials without a colon are a password, as in Lettuce, unless they are the default user's name. */
+static const char *parse_credentials(struct url_parser *parser, struct str text)
 {
-    const char *colon = text.n > 0 ? memchr(text.p, ':', text.n) : NULL;
-    if (colon == NULL) {
-        return "a user needs a password: user:password@host, or :password@host for the default user";
+    struct redis_url *url = parser->url;
+    struct str user = {text.p, prefix_length(text, ":")};
+    struct str password = user.n < text.n ? str_from(text.p + user.n + 1, text.n - user.n - 1) : STR("");
+    if (password.n == 0 && (user.n == 0 || str_eq(user, STR("default")))) {
+        return NULL;
     }
-    struct str user = {text.p, (size_t)(colon - text.p)};
-    struct str password = {colon + 1, text.n - user.n - 1};
+    parser->lone_credential = user.n == text.n;
+    if (parser->lone_credential) {
+        password = text;
+        user = STR("");
+    }
     if (password.n == 0) {
         return "the password is empty";
     }
@@ -151,28 +171,6 @@ static const char *parse_db(struct redis_url *url, struct str path)
     }
     url->db = (unsigned)db;
     return NULL;
-}
-
-/*
- * Other Redis clients use these parameters for pools and timeouts. They are accepted and ignored, so that
- * existing URLs work unchanged.
- */
-static bool is_ignored_parameter(struct str name)
-{
-    static const char *const names[] = {
-        "dial_timeout",   "read_timeout",      "write_timeout",      "protocol",
-        "client_name",    "max_retries",       "min_retry_backoff",  "max_retry_backoff",
-        "max_redirects",  "pool_size",         "pool_fifo",          "pool_timeout",
-        "min_idle_conns", "max_idle_conns",    "max_active_conns",   "idle_timeout",
-        "max_conn_age",   "conn_max_lifetime", "conn_max_idle_time", "idle_check_frequency",
-        "read_only",      "route_by_latency",  "route_randomly",
-    };
-    for (size_t i = 0; i < ARRAY_LENGTH(names); i++) {
-        if (str_eq(name, str_of(names[i]))) {
-            return true;
-        }
-    }
-    return false;
 }
 
 static void free_secret(char *secret)
@@ -196,23 +194,109 @@ static bool parse_bool(bool *out, struct str value)
     return *out || str_eq_nocase(value, STR("false")) || str_eq(value, STR("0"));
 }
 
-/*
- * Applies one query parameter. Some parameters are valid only together with master_name, which can come later
- * in the URL. For those, *misplaced is set to an error message. The caller reports that message if the URL
- * has no master_name.
- */
-static const char *parse_parameter(struct redis_url *url, struct str name, struct str value,
-                                   const char **misplaced)
+static const char *ignore_parameter(struct url_parser *parser, struct str name, struct str value)
 {
+    enum redis_unused type = redis_unused_classify(name, value);
+    if (type == REDIS_UNUSED_HARMLESS) {
+        return NULL;
+    }
+    if (parser->has_password_parameter) { /* the name could be a part of the password */
+        return "unknown parameter after the password; write & in a password as %26";
+    }
+    if (type == REDIS_UNUSED_CRITICAL || value.n == 0) {
+        parser->rejected = value.n > 0 ? name : STR("");
+        return "unsupported parameter, which could affect TLS, the login or the server; remove it";
+    }
+    struct buf names = BUF_EMPTY;
+    if (parser->url->unknown != NULL) {
+        buf_format(&names, "%s, ", parser->url->unknown);
+    }
+    buf_add_str(&names, name);
+    set_text(&parser->url->unknown, buf_str(&names));
+    buf_fini(&names);
+    return NULL;
+}
+
+/* Applies redis-py's ssl_cert_reqs or Lettuce's verifyPeer. Returns false if the value is unknown. */
+static bool parse_verify_mode(struct url_parser *parser, struct str value)
+{
+    if (str_starts(value, STR("CERT_"))) { /* Celery's spelling */
+        value = str_from(value.p + strlen("CERT_"), value.n - strlen("CERT_"));
+    }
+    parser->needs_tls = true;
+    if (str_eq_nocase(value, STR("none"))) {
+        parser->url->skip_verify = true;
+        return true;
+    }
+    parser->needs_chain = true;
+    if (str_eq_nocase(value, STR("ca"))) {
+        parser->url->skip_host_name = true;
+        return true;
+    }
+    if (str_eq_nocase(value, STR("full"))) {
+        parser->needs_host_name = true;
+        return true;
+    }
+    /* In a Python client, "optional" has the same effect as "required". */
+    return str_eq_nocase(value, STR("required")) || str_eq_nocase(value, STR("optional"));
+}
+
+/* Translates a TLS parameter of another client, and passes any other to ignore_parameter(). */
+static const char *translate_parameter(struct url_parser *parser, struct str name, struct str value)
+{
+    static const char *const files[REDIS_TLS_FILES] = {"ssl_ca_certs", "ssl_certfile", "ssl_keyfile"};
+    struct redis_url *url = parser->url;
+    bool enabled;
+    bool is_bool = parse_bool(&enabled, value);
+    for (size_t i = 0; i < REDIS_TLS_FILES; i++) {
+        if (str_eq(name, str_of(files[i]))) {
+            if (url->tls_files[i] == NULL) { /* redis-py uses the first value */
+                set_text(&url->tls_files[i], value);
+            }
+            parser->needs_tls = true;
+            return NULL;
+        }
+    }
+    if (str_eq(name, STR("ssl"))) {
+        url->tls = url->tls || enabled;
+        return is_bool ? NULL : "ssl must be true or false";
+    }
+    if (str_eq(name, STR("tls"))) { /* ioredis uses TLS for every value, even "false" */
+        url->tls = true;
+        return enabled ? NULL : "tls must be true; for a connection without TLS, remove it";
+    }
+    if (str_eq(name, STR("ssl_cert_reqs"))) {
+        return parse_verify_mode(parser, value) ? NULL : "ssl_cert_reqs must be required, optional or none";
+    }
+    if (str_eq_nocase(name, STR("verifyPeer"))) {
+        return parse_verify_mode(parser, value) ? NULL : "verifyPeer must be FULL, CA or NONE";
+    }
+    if (str_eq(name, STR("ssl_check_hostname"))) {
+        parser->needs_tls = true;
+        parser->needs_host_name = parser->needs_host_name || enabled;
+        url->skip_host_name = url->skip_host_name || !enabled;
+        return is_bool ? NULL : "ssl_check_hostname must be true or false";
+    }
+    return ignore_parameter(parser, name, value);
+}
+
+static const char *parse_parameter(struct url_parser *parser, struct str name, struct str value)
+{
+    struct redis_url *url = parser->url;
     if (str_eq(name, STR("addr"))) {
         return add_server(url, value);
     }
-    if (str_eq(name, STR("db"))) {
+    if (str_eq(name, STR("db")) || str_eq(name, STR("database"))) {
         return parse_db(url, value);
     }
-    if (str_eq(name, STR("password")) || str_eq(name, STR("username"))) {
-        set_text(name.p[0] == 'p' ? &url->password : &url->user, value);
-        *misplaced = "without master_name, put the credentials before the host: redis://user:password@host";
+    if (str_eq(name, STR("username"))) {
+        set_text(&url->user, value);
+        parser->has_user_parameter = true;
+        return NULL;
+    }
+    if (str_eq(name, STR("password"))) {
+        set_text(&url->password, value);
+        parser->has_password_parameter = true;
         return NULL;
     }
     if (str_eq(name, STR("master_name"))) {
@@ -221,44 +305,81 @@ static const char *parse_parameter(struct redis_url *url, struct str name, struc
         return valid ? NULL : "master_name must be 1 to 128 printable characters";
     }
     if (str_eq(name, STR("skip_verify"))) {
-        return parse_bool(&url->skip_verify, value) ? NULL : "skip_verify must be true or false";
+        bool valid = parse_bool(&url->skip_verify, value);
+        parser->needs_chain = parser->needs_chain || !url->skip_verify;
+        return valid ? NULL : "skip_verify must be true or false";
     }
     if (str_eq(name, STR("sentinel_tls"))) {
-        *misplaced = "sentinel_tls requires master_name";
+        parser->has_sentinel_tls = true;
         return parse_bool(&url->sentinel_tls, value) ? NULL : "sentinel_tls must be true or false";
     }
-    return is_ignored_parameter(name) ? NULL
-                                      : "unknown parameter; use addr, db, master_name, username, password, "
-                                        "sentinel_tls or skip_verify";
+    return translate_parameter(parser, name, value);
 }
 
-static const char *parse_query(struct redis_url *url, struct str query)
+/*
+ * Without Sentinels, the credentials before the host and in the query are for the same server. The former are
+ * in the sentinel_ members.
+ */
+static const char *merge_credentials(const struct url_parser *parser)
 {
+    struct redis_url *url = parser->url;
+    if (parser->lone_credential && parser->has_password_parameter && !parser->has_user_parameter) {
+        set_text(&url->user, str_of(url->sentinel_password)); /* redis-py's user@host?password=P */
+    } else if ((parser->has_password_parameter && url->sentinel_password != NULL) ||
+               (parser->has_user_parameter && url->sentinel_user != NULL)) {
+        return "the credentials are specified twice; remove the parameter, or add master_name";
+    }
+    return url->user != NULL && url->password == NULL ? "the password is empty" : NULL;
+}
+
+static const char *resolve_tls(const struct url_parser *parser)
+{
+    struct redis_url *url = parser->url;
+    if (!parser->has_sentinel_tls) {
+        url->sentinel_tls = url->tls;
+    } else if (url->master_name == NULL) {
+        return "sentinel_tls requires master_name";
+    }
+    if (url->is_unix && url->tls) {
+        return "a unix:// URL cannot use TLS";
+    }
+    if (!url->tls && (parser->needs_tls || (url->skip_verify && !url->sentinel_tls))) {
+        return "a TLS parameter requires rediss://";
+    }
+    url->skip_host_name = url->skip_host_name || url->skip_verify;
+    if ((url->skip_verify && parser->needs_chain) || (url->skip_host_name && parser->needs_host_name)) {
+        return "the parameters both require and disable certificate verification; remove one";
+    }
+    bool lone_key = url->tls_files[REDIS_TLS_KEY] != NULL && url->tls_files[REDIS_TLS_CERT] == NULL;
+    return lone_key ? "ssl_keyfile requires ssl_certfile" : NULL;
+}
+
+static const char *parse_query(struct url_parser *parser, struct str query)
+{
+    struct redis_url *url = parser->url;
     const char *problem = NULL;
-    const char *misplaced = NULL;
-    url->sentinel_tls = url->tls;
     set_text(&url->sentinel_user, str_of(url->user));
     set_text(&url->sentinel_password, str_of(url->password));
     for (struct str part; problem == NULL && str_split(&query, '&', &part);) {
+        if (part.n == 0) {
+            continue;
+        }
         struct str name = {part.p, prefix_length(part, "=")};
         struct str raw = name.n < part.n ? str_from(part.p + name.n + 1, part.n - name.n - 1) : STR("");
         /* Do not percent-decode an IPv6 address, in which % introduces the zone, as in [fe80::1%eth0]. */
         bool literal = str_eq(name, STR("addr")) && str_starts(raw, STR("["));
         char *value = literal ? mem_text(raw) : decode(raw);
-        problem = value != NULL ? parse_parameter(url, name, str_of(value), &misplaced)
+        problem = value != NULL ? parse_parameter(parser, name, str_of(value))
                                 : "invalid percent-escape in a parameter";
         free_secret(value);
     }
-    if (problem != NULL) {
-        return problem;
+    if (problem == NULL && url->master_name == NULL) {
+        problem = merge_credentials(parser);
     }
-    if (misplaced != NULL && url->master_name == NULL) {
-        return misplaced;
+    if (problem == NULL && url->is_unix && (url->master_name != NULL || url->n_servers > 1)) {
+        problem = "a unix:// URL cannot have addr or master_name";
     }
-    if (url->is_unix && (url->master_name != NULL || url->n_servers > 1)) {
-        return "a unix:// URL cannot have addr or master_name";
-    }
-    return url->skip_verify && !url->tls && !url->sentinel_tls ? "skip_verify requires rediss://" : NULL;
+    return problem != NULL ? problem : resolve_tls(parser);
 }
 
 static const char *parse_socket(struct redis_url *url, struct str host, struct str encoded)
@@ -288,8 +409,9 @@ static void name_node(struct redis_url *url)
     buf_fini(&text);
 }
 
-static const char *parse(struct redis_url *url, struct str text)
+static const char *parse(struct url_parser *parser, struct str text)
 {
+    struct redis_url *url = parser->url;
     struct str scheme = {text.p, scheme_end(text)};
     enum redis_scheme type = redis_url_scheme(text);
     url->tls = type == REDIS_SCHEME_TLS;
@@ -309,7 +431,7 @@ static const char *parse(struct redis_url *url, struct str text)
     size_t at = credentials_end(authority);
     const char *problem = NULL;
     if (at > 0 || (authority.n > 0 && authority.p[0] == '@')) {
-        problem = parse_credentials(url, (struct str){authority.p, at});
+        problem = parse_credentials(parser, (struct str){authority.p, at});
         authority = (struct str){authority.p + at + 1, authority.n - at - 1};
     }
     struct str path = {rest.p, prefix_length(rest, "?")};
@@ -320,7 +442,7 @@ static const char *parse(struct redis_url *url, struct str text)
         problem = parse_db(url, (struct str){path.p + 1, path.n - 1});
     }
     if (problem == NULL && path.n < rest.n) {
-        problem = parse_query(url, (struct str){rest.p + path.n + 1, rest.n - path.n - 1});
+        problem = parse_query(parser, (struct str){rest.p + path.n + 1, rest.n - path.n - 1});
     }
     if (problem == NULL && url->master_name != NULL) {
         name_node(url);
@@ -331,11 +453,17 @@ static const char *parse(struct redis_url *url, struct str text)
 enum err redis_url_parse(struct redis_url *out, struct str text, struct error *error)
 {
     memset(out, 0, sizeof *out);
-    const char *problem = parse(out, text);
+    struct url_parser parser = {.url = out};
+    const char *problem = parse(&parser, text);
     if (problem == NULL) {
         return EA_OK;
     }
     redis_url_fini(out);
+    if (parser.rejected.n > 0) {
+        char name[48];
+        (void)str_escape(parser.rejected, name, sizeof name);
+        return error_set(error, EA_CONFIG, "redis.urls: \"%s\": %s", name, problem);
+    }
     return fail(text, error, problem);
 }
 
@@ -345,6 +473,10 @@ void redis_url_fini(struct redis_url *url)
         mem_free(url->servers[i].host);
         mem_free(url->servers[i].text);
     }
+    for (size_t i = 0; i < REDIS_TLS_FILES; i++) {
+        mem_free(url->tls_files[i]);
+    }
+    mem_free(url->unknown);
     free_secret(url->password);
     free_secret(url->sentinel_password);
     mem_free(url->sentinel_user);
@@ -428,14 +560,23 @@ static const struct redis_address *find_duplicate(const struct redis_url *urls, 
     return NULL;
 }
 
-bool redis_urls_skip_verify(const struct redis_url *urls, size_t n)
+const struct redis_url *redis_urls_first_tls(const struct redis_url *urls, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        if (urls[i].skip_verify) {
-            return true;
+        if (urls[i].tls || urls[i].sentinel_tls) {
+            return &urls[i];
         }
     }
-    return false;
+    return NULL;
+}
+
+static bool has_same_tls(const struct redis_url *a, const struct redis_url *b)
+{
+    bool same = a->skip_verify == b->skip_verify && a->skip_host_name == b->skip_host_name;
+    for (size_t i = 0; i < REDIS_TLS_FILES; i++) {
+        same = same && str_eq(str_of(a->tls_files[i]), str_of(b->tls_files[i]));
+    }
+    return same;
 }
 
 static enum err check_all(const struct redis_url *urls, size_t n, enum redis_mode mode, struct error *error)
@@ -456,11 +597,12 @@ static enum err check_all(const struct redis_url *urls, size_t n, enum redis_mod
                 urls[0].n_servers, i + 1, urls[i].n_servers);
         }
     }
-    for (size_t i = 0; i < n; i++) {
-        if ((urls[i].tls || urls[i].sentinel_tls) && !urls[i].skip_verify &&
-            redis_urls_skip_verify(urls, n)) {
+    /* All nodes share one TLS context. */
+    const struct redis_url *first = redis_urls_first_tls(urls, n);
+    for (size_t i = 0; first != NULL && i < n; i++) {
+        if ((urls[i].tls || urls[i].sentinel_tls) && !has_same_tls(&urls[i], first)) {
             return error_set(error, EA_CONFIG,
-                             "redis.urls: set skip_verify on all rediss:// URLs or on none");
+                             "redis.urls: all rediss:// URLs must have the same TLS parameters");
         }
     }
     const struct redis_address *duplicate = find_duplicate(urls, n, &a, &b);

@@ -6,6 +6,8 @@
  *   redis[s]://[user:password@]sentinel:port[/db]?master_name=NAME[&addr=...][&username=U][&password=P]
  *       [&sentinel_tls=BOOL]
  *   unix://[user:password@]/path[?db=N]
+ *
+ * The TLS parameters of redis-py, ioredis and Lettuce are translated, and never to weaker settings.
  */
 #pragma once
 
@@ -27,12 +29,17 @@ struct redis_address {
     char *text; /* the printable form, such as "host:6379" or "[::1]:6379" */
 };
 
+enum redis_tls_file { REDIS_TLS_CA, REDIS_TLS_CERT, REDIS_TLS_KEY, REDIS_TLS_FILES };
+
 struct redis_url {
     char *name; /* the node's name in logs and metrics; NULL unless this is a Sentinel URL */
     bool tls;
     bool sentinel_tls;
     bool skip_verify;
-    bool is_unix; /* true for a Unix socket, whose `host` has the form "unix:/path" */
+    bool skip_host_name;              /* verify the certificate chain only */
+    char *tls_files[REDIS_TLS_FILES]; /* each is NULL unless the URL specifies it */
+    char *unknown;                    /* the names of unknown parameters that were ignored, or NULL */
+    bool is_unix;                     /* true for a Unix socket, whose `host` has the form "unix:/path" */
     /* the name under which Sentinels monitor the primary; if set, `servers` lists the Sentinels */
     char *master_name;
     char *sentinel_user;
@@ -72,9 +79,11 @@ static inline const char *redis_url_name(const struct redis_url *url, const stru
     return url->name != NULL ? url->name : address->text;
 }
 
-bool redis_urls_skip_verify(const struct redis_url *urls, size_t n);
-#define REDIS_SKIP_VERIFY_WARNING \
-    "skip_verify is set: Redis certificates are not verified, so connections can be intercepted"
+/*
+ * Returns the first URL that uses TLS, or NULL. redis_urls_parse() has checked that all such URLs have the same
+ * TLS parameters.
+ */
+const struct redis_url *redis_urls_first_tls(const struct redis_url *urls, size_t n);
 
 /*
  * Writes a printable, NUL-terminated copy of the URL in which passwords and the values of unknown parameters

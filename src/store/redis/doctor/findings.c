@@ -86,9 +86,13 @@ void findings_emit_transport(const struct redis_examine_options *options, const 
                              const struct redis_url *url, const char *host, bool is_sentinel)
 {
     bool tls = is_sentinel ? url->sentinel_tls : url->tls;
+    enum transport_security security = url->skip_verify      ? TRANSPORT_TLS_UNVERIFIED
+                                       : url->skip_host_name ? TRANSPORT_TLS_CA_VERIFIED
+                                                             : TRANSPORT_TLS_VERIFIED;
+    const char *fix = url->skip_verify ? "enable verification in the URL, and set redis.tls.ca or --tls-ca"
+                                       : "remove ssl_check_hostname or verifyPeer from the URL";
     struct transport_finding finding =
-        tls ? transport_describe(url->skip_verify ? TRANSPORT_TLS_UNVERIFIED : TRANSPORT_TLS_VERIFIED, host,
-                                 "remove skip_verify, and set redis.tls.ca or --tls-ca")
+        tls ? transport_describe(security, host, fix)
             : transport_describe(TRANSPORT_PLAINTEXT, host,
                                  is_sentinel ? "enable TLS on the Sentinel, and set sentinel_tls=true"
                                              : "enable TLS on the server, and use rediss:// or valkeys://");

@@ -15,18 +15,29 @@ static char *join(const char *a, const char *b)
 static enum err load_tls(struct redis_deployment *deployment, const struct redis_options *options,
                          struct error *error)
 {
-    bool needed = false;
-    for (size_t i = 0; i < deployment->n_nodes; i++) {
-        needed = needed || deployment->urls[i].tls || deployment->urls[i].sentinel_tls;
-    }
-    if (!needed) {
+    static const char *const conflicts[REDIS_TLS_FILES] = {"ssl_ca_certs conflicts with redis.tls.ca",
+                                                           "ssl_certfile conflicts with redis.tls.cert",
+                                                           "ssl_keyfile conflicts with redis.tls.key"};
+    const struct redis_url *url = redis_urls_first_tls(deployment->urls, deployment->n_nodes);
+    if (url == NULL) {
         return EA_OK;
     }
-    const struct tls_options files = {.ca_file = options->tls_ca,
-                                      .cert_file = options->tls_cert,
-                                      .key_file = options->tls_key,
-                                      .skip_verify =
-                                          redis_urls_skip_verify(deployment->urls, deployment->n_nodes)};
+    const char *paths[REDIS_TLS_FILES] = {options->tls_ca, options->tls_cert, options->tls_key};
+    for (size_t i = 0; i < REDIS_TLS_FILES; i++) {
+        if (paths[i] == NULL) {
+            paths[i] = url->tls_files[i];
+        } else if (url->tls_files[i] != NULL && !str_eq(str_of(paths[i]), str_of(url->tls_files[i]))) {
+            return error_set(error, EA_CONFIG, "redis.urls: %s; set only one of them", conflicts[i]);
+        }
+    }
+    if (paths[REDIS_TLS_KEY] == NULL) { /* as in redis-py, ssl_certfile can contain the key */
+        paths[REDIS_TLS_KEY] = url->tls_files[REDIS_TLS_CERT];
+    }
+    const struct tls_options files = {.ca_file = paths[REDIS_TLS_CA],
+                                      .cert_file = paths[REDIS_TLS_CERT],
+                                      .key_file = paths[REDIS_TLS_KEY],
+                                      .skip_verify = url->skip_verify,
+                                      .skip_host_name = url->skip_host_name};
     return tls_identity_new(&deployment->tls, &files, "redis.tls", error);
 }
 

@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "base/random.h"
+#include "base/redis_url.h"
 #include "store/redis/conn/url.h"
 
 static void expect_shown(const char *text, const char *expected)
@@ -80,14 +81,8 @@ static void every_mistake_is_named(void **state)
     expect_wrong("redis://[::1", "redis.urls: redis://[::1: missing ] after the IPv6 address");
     expect_wrong("redis://[::1]7", "redis.urls: redis://***: only :port may follow the ] of an IPv6 address");
     expect_wrong("redis://a/x", "redis.urls: redis://a/***: the database must be a number from 0 to 65535");
-    expect_wrong("redis://a?x=1", "redis.urls: redis://a?x=***: unknown parameter; use addr, db, "
-                                  "master_name, username, password, sentinel_tls or skip_verify");
-    expect_wrong("redis://a?password=b", "redis.urls: redis://a?password=***: without master_name, put the "
-                                         "credentials before the host: redis://user:password@host");
     expect_wrong("redis://a?addr=", "redis.urls: redis://a?addr=: the host is missing");
     expect_wrong("redis://a#x", "redis.urls: redis://a#***: a # must be written as %23");
-    expect_wrong("redis://user@a", "redis.urls: redis://***@a: a user needs a password: user:password@host, "
-                                   "or :password@host for the default user");
     expect_wrong("redis://user:@a", "redis.urls: redis://user:***@a: the password is empty");
     expect_wrong("redis://u:%zz@a",
                  "redis.urls: redis://u:***@a: user or password has a malformed percent-escape");
@@ -192,14 +187,103 @@ static void sentinel_and_unix_urls_are_parsed(void **state)
         {"rediss://a?sentinel_tls=false", "sentinel_tls requires master_name"},
         {"rediss://s?master_name=m&sentinel_tls=", "sentinel_tls must be true or false"},
         {"redis://s?master_name=%z", "percent-escape"},
+        {"redis://a?ssl_ca_certs=f", "requires rediss"},
+        {"redis://a?ssl_cert_reqs=required", "requires rediss"},
+        {"redis://a?ssl_check_hostname=1", "requires rediss"},
+        {"redis://a?ssl=on", "true or false"},
+        {"redis://a?tls=false", "must be true"},
+        {"unix:///r?ssl=true", "cannot use TLS"},
+        {"rediss://a?ssl_cert_reqs=", "required, optional"},
+        {"rediss://a?verifyPeer=false", "FULL, CA"},
+        {"rediss://a?ssl_check_hostname=", "true or false"},
+        {"rediss://a?ssl_cert_reqs=required&skip_verify=1", "both require"},
+        {"rediss://a?skip_verify=0&verifyPeer=NONE", "both require"},
+        {"rediss://a?ssl_check_hostname=1&ssl_cert_reqs=none", "both require"},
+        {"rediss://a?verifyPeer=FULL&verifyPeer=CA", "both require"},
+        {"rediss://a?ssl_keyfile=f", "requires ssl_certfile"},
+        {"rediss://a?ssl_min_version=772", "\"ssl_min_version\": unsupported"},
+        {"redis://a?sssl=true", "unsupported"},
+        {"redis://a?sentinelMasterId=m", "unsupported"},
+        {"redis://a?family=0?ssl=true", "unsupported"},
+        {"redis://a?hunter2", "?***: unsupported"},
+        {"redis://a?password=p&color=red", "%26"},
+        {"redis://:p@a?password=q", "twice"},
+        {"redis://u:p@a?username=v", "twice"},
+        {"redis://a?username=u", "password is empty"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(invalid); i++) {
         struct error error = ERROR_NONE;
         assert_int_equal(redis_url_parse(&url, str_of(invalid[i][0]), &error), EA_CONFIG);
         assert_non_null(strstr(error.text, invalid[i][1]));
     }
-    static const char *const mixed[] = {"rediss://a?skip_verify=1", "rediss://b", "rediss://c"};
-    expect_refused(REDIS_SINGLE, mixed, 3, "redis.urls: set skip_verify on all rediss:// URLs or on none");
+}
+
+static void all_nodes_need_the_same_tls_parameters(void **state)
+{
+    static const char *const others[] = {"rediss://c?skip_verify=1", "rediss://c?verifyPeer=CA",
+                                         "rediss://c?ssl_ca_certs=f", "rediss://c?ssl_certfile=f"};
+    for (size_t i = 0; i < ARRAY_LENGTH(others); i++) {
+        const char *const urls[] = {"redis://a", "rediss://b", others[i]};
+        expect_refused(REDIS_SINGLE, urls, 3,
+                       "redis.urls: all rediss:// URLs must have the same TLS parameters");
+    }
+}
+
+static void tls_parameters_are_translated(void **state)
+{
+    static const char *const rows[][2] = {
+        {"redis://a?ssl=false", "plain"},
+        {"redis://a?family=0&ssl=True", "full"},
+        {"redis://a?tls=true", "full"},
+        {"redis://a?master_name=m&ssl=1", "full"},
+        {"rediss://a?ssl=false", "full"},
+        {"redis://a?ssl_cert_reqs=required&ssl=true", "full"},
+        {"rediss://a?ssl_cert_reqs=optional", "full"},
+        {"rediss://a?ssl_cert_reqs=CERT_REQUIRED&ssl_check_hostname=True", "full"},
+        {"rediss://a?verifyPeer=FULL", "full"},
+        {"rediss://a?verifyPeer=CA", "chain"},
+        {"rediss://a?ssl_cert_reqs=required&ssl_check_hostname=False", "chain"},
+        {"rediss://a?ssl_cert_reqs=none&ssl_check_hostname=False", "none"},
+        {"rediss://a?ssl_cert_reqs=CERT_NONE", "none"},
+        {"rediss://a?verifyPeer=NONE", "none"},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct redis_url url;
+        assert_int_equal(redis_url_parse(&url, str_of(rows[i][0]), NULL), EA_OK);
+        const char *verified = url.skip_verify ? "none" : url.skip_host_name ? "chain" : "full";
+        assert_string_equal(url.tls ? verified : "plain", rows[i][1]);
+        assert_true(url.sentinel_tls == url.tls && redis_url_has_tls(str_of(rows[i][0])) == url.tls);
+        redis_url_fini(&url);
+    }
+}
+
+static void urls_of_other_clients_are_accepted(void **state)
+{
+    /* The result is user|password|database|unknown parameters. */
+    static const char *const rows[][2] = {
+        {"redis://a?", "||0|"},
+        {"redis://a/1?socket_timeout=5&decode_responses=True&", "||1|"},
+        {"redis://a?database=2&clientName=shop&timeout=5s", "||2|"},
+        {"redis://a?client_name=a=b", "||0|"},
+        {"redis://a?keyPrefix=shop&family=6&color=red", "||0|keyPrefix, color"},
+        {"redis://p@a", "|p|0|"},
+        {"redis://:@a", "||0|"},
+        {"redis://default@a", "||0|"},
+        {"redis://default:@a", "||0|"},
+        {"redis://a?username=u&password=p&family=0", "u|p|0|"},
+        {"redis://:p@a?username=u", "u|p|0|"},
+        {"unix://u@/r.sock?db=3&password=p", "u|p|3|"},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct redis_url url;
+        char found[64];
+        assert_int_equal(redis_url_parse(&url, str_of(rows[i][0]), NULL), EA_OK);
+        (void)snprintf(found, sizeof found, "%s|%s|%u|%s", url.user != NULL ? url.user : "",
+                       url.password != NULL ? url.password : "", url.db,
+                       url.unknown != NULL ? url.unknown : "");
+        assert_string_equal(found, rows[i][1]);
+        redis_url_fini(&url);
+    }
 }
 
 static void any_escaped_data_password_is_parsed_and_masked(void **state)
@@ -231,6 +315,9 @@ int main(void)
         cmocka_unit_test(a_short_url_means_the_defaults),
         cmocka_unit_test(every_mistake_is_named),
         cmocka_unit_test(sentinel_and_unix_urls_are_parsed),
+        cmocka_unit_test(all_nodes_need_the_same_tls_parameters),
+        cmocka_unit_test(tls_parameters_are_translated),
+        cmocka_unit_test(urls_of_other_clients_are_accepted),
         cmocka_unit_test(any_escaped_data_password_is_parsed_and_masked),
         cmocka_unit_test(a_password_is_never_shown),
         cmocka_unit_test(what_cannot_be_a_quorum_is_refused),

@@ -1,4 +1,4 @@
-#include "store/postgres/critical.h"
+#include "base/url_parameter.h"
 
 #include <stdint.h>
 
@@ -41,7 +41,7 @@ static bool resembles(const char *a, const char *b, unsigned typos) /* NOLINT(mi
            (a[0] == b[1] && a[1] == b[0] && resembles(a + 2, b + 2, typos - 1));
 }
 
-bool pg_parameter_is_critical(struct str name)
+bool url_parameter_is_critical(struct str name)
 {
     char *word = mem_text(name);
     size_t decoded = str_percent_decode(name, word);
