@@ -316,7 +316,7 @@ static enum err plan_scheduled_job(struct run_state *run, int64_t *term_ms, stru
     }
     /* TZ needs no warning, because it also sets the local time that the user sees. */
     bool has_own_zone = variable != NULL ? check_zone_variable(run, s) : s.cron.zone[0] != '\0';
-    if (has_own_zone && zone_has_ambiguous_sign(zone)) {
+    if (has_own_zone && zone != NULL && zone_has_ambiguous_sign(zone)) {
         warn_about_sign(run, &s, zone);
     }
     if (!is_given(run, "term")) {

@@ -33,20 +33,20 @@ enum redis_tls_file { REDIS_TLS_CA, REDIS_TLS_CERT, REDIS_TLS_KEY, REDIS_TLS_FIL
 
 struct redis_url {
     char *name; /* the node's name in logs and metrics; NULL unless this is a Sentinel URL */
+    unsigned db;
     bool tls;
     bool sentinel_tls;
     bool skip_verify;
-    bool skip_host_name;              /* verify the certificate chain only */
-    char *tls_files[REDIS_TLS_FILES]; /* each is NULL unless the URL specifies it */
-    char *unknown;                    /* the names of unknown parameters that were ignored, or NULL */
-    bool is_unix;                     /* true for a Unix socket, whose `host` has the form "unix:/path" */
+    bool skip_host_name; /* verify the certificate chain only */
+    bool is_unix;        /* true for a Unix socket, whose `host` has the form "unix:/path" */
     /* the name under which Sentinels monitor the primary; if set, `servers` lists the Sentinels */
     char *master_name;
     char *sentinel_user;
     char *sentinel_password;
-    char *user;     /* NULL for the default user */
-    char *password; /* NULL if the server needs no authentication */
-    unsigned db;
+    char *user;                       /* NULL for the default user */
+    char *password;                   /* NULL if the server needs no authentication */
+    char *tls_files[REDIS_TLS_FILES]; /* each is NULL unless the URL specifies it */
+    char *unknown;                    /* the names of unknown parameters that were ignored, or NULL */
     struct redis_address servers[REDIS_SERVERS_MAX];
     size_t n_servers;
 };
