@@ -104,6 +104,7 @@ def test_valkey_urls(agents: Callable[..., Agent], secure: Callable[..., list[Tl
     assert "not encrypted" not in agent.output
 
 
+@pytest.mark.thorough
 def test_the_tls_parameters_of_other_redis_clients(secure: Callable[..., list[TlsServer]], pki: Path, tmp_path: Path) -> None:  # noqa: F811
     [node] = secure(1, "--requirepass", "hunter2")
     (tmp_path / "both.pem").write_text((pki / "client.crt").read_text() + (pki / "client.key").read_text())

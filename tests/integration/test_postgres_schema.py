@@ -143,6 +143,7 @@ def test_two_stores_of_release_0_2_stay_separate(postgres, database):  # noqa: F
     assert job_runs(url, *ONCE) and job_runs(url, *OWN, *ONCE)
 
 
+@pytest.mark.thorough
 def test_a_second_role_is_referred_to_the_owner_of_the_schema(postgres, database):  # noqa: F811
     first, second = f"{database}_1", f"{database}_2"
     for role in first, second:

@@ -145,3 +145,11 @@ def test_skip_verify_accepts_an_untrusted_certificate_with_a_warning(agents, sec
     agent = agents(**on([url], **trusting(pki, REDIS_TLS_CA=None, REDIS_TLS_SERVER_NAME=None))).start()
     assert campaign(agent, "job", "a")[1]["elected"]
     wait_for(lambda: says(agent, "certificates are not verified"), "the warning")
+
+
+def test_a_url_that_skips_the_host_name_still_requires_a_trusted_ca(agents, secure, pki):
+    url = secure(1)[0].secure_url() + f"?ssl_check_hostname=false&color=red&ssl_ca_certs={pki}/other-ca.crt"
+    agent = agents(**on([url], **trusting(pki, REDIS_TLS_CA=None, REDIS_TLS_SERVER_NAME=None))).spawn()
+    wait_for(lambda: says(agent, "TLS", "self-signed"), "the rejection")
+    assert not agent.ready()
+    wait_for(lambda: says(agent, "host names are not verified") and says(agent, "unknown parameter", "color"), "the warnings")
