@@ -102,6 +102,15 @@ def test_a_rolling_update_shows_as_it_is(kube, agents, threads):
     assert answer["items"][2]["replicaSet"]["revision"] == 2
 
 
+def test_pods_of_a_deployment_with_an_overlapping_selector_are_omitted(kube_servers, agents):
+    api = kube_servers(tokens={"t": "agent"})
+    api.rbac.bind("agent", LEAST_RIGHTS, "default")
+    rolling_update(api)
+    api.put(replica_set("web-canary-1", 9, owner="web-canary"))
+    api.put(pod("web-canary-1-a", "web-canary-1"))
+    assert names(agents(api, "t").json("GET", "/kube/default/web/pods")[1]) == ["web-1-a", "web-2-a", "web-2-b"]
+
+
 def test_grpc_gives_the_same(kube, agents, monkeypatch):
     rolling_update(kube)
     agent = agents(kube)

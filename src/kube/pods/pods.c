@@ -103,7 +103,22 @@ static bool is_selected(const struct kube_pods *s, const json_t *pod)
                             json_object_get(json_object_get(pod, "metadata"), "labels"));
 }
 
-/* Adds the pod to the results if it matches the Deployment's selector and belongs to a ReplicaSet. */
+/*
+ * Selectors can overlap, so the ReplicaSet's owner decides. If the ReplicaSet was deleted or is not cached yet,
+ * its name decides: a Deployment names its ReplicaSets DEPLOYMENT-HASH.
+ */
+static bool owns_replica_set(const struct kube_pods *s, const char *name)
+{
+    struct str deployment = str_of(workload_name(s->deployment));
+    const json_t *replica_set = json_object_get(s->replica_sets, name);
+    if (json_is_object(replica_set)) {
+        return str_eq(str_of(workload_owner(replica_set, "Deployment")), deployment);
+    }
+    const char *hash = strrchr(name, '-');
+    return hash != NULL && str_eq(str_from(name, (size_t)(hash - name)), deployment);
+}
+
+/* Adds the pod to the results if it matches the Deployment's selector and belongs to one of its ReplicaSets. */
 static void convert_pod(struct kube_pods *s, const json_t *object)
 {
     struct kube_pod *pod = &s->results[s->n_results];
@@ -111,7 +126,7 @@ static void convert_pod(struct kube_pods *s, const json_t *object)
         return;
     }
     workload_read_pod(object, pod);
-    if (pod->replica_set.n > 0) {
+    if (pod->replica_set.n > 0 && owns_replica_set(s, pod->replica_set.p)) {
         workload_read_replica_set(json_object_get(s->replica_sets, pod->replica_set.p), pod);
         s->n_results++;
     }

@@ -117,6 +117,18 @@ static const struct row found[] = {
       {APPS "replicasets/new", 200, REPLICA_SET("new", "2")}},
      EA_OK,
      "a:new:2 "},
+    /* Selectors overlap with another Deployment, another controller and a deleted Deployment. */
+    {"web",
+     NULL,
+     {GET_DEPLOYMENT,
+      {N "pods?", 200,
+       PODS(POD("a", "web-1") "," POD("b", "web-2") "," POD("c", "web-canary-1") "," POD("d", "web"))},
+      {APPS "replicasets/web-1", 200, "{'metadata':{'name':'web-1'," OWNED("Deployment", "canary") "}}"},
+      {APPS "replicasets/web-2", 200, "{'metadata':{'name':'web-2'," OWNED("Rollout", "web") "}}"},
+      {APPS "replicasets/web-canary-1", 404, "{}"},
+      {APPS "replicasets/web", 404, "{}"}},
+     EA_OK,
+     ""},
     /* An empty pod name is none. */
     {"web", "", {GET_DEPLOYMENT, {N "pods?", 200, PODS("")}}, EA_OK, ""},
     /* What has no ReplicaSet is left out, and nothing is asked for it. */
@@ -132,11 +144,11 @@ static const struct row found[] = {
     {"web",
      NULL,
      {GET_DEPLOYMENT,
-      {N "pods?", 200, PODS(POD("a", "old") "," POD("b", "new"))},
-      {APPS "replicasets/old", 404, "replicasets.apps \"old\" not found"},
+      {N "pods?", 200, PODS(POD("a", "web-old") "," POD("b", "new"))},
+      {APPS "replicasets/web-old", 404, "replicasets.apps \"old\" not found"},
       {APPS "replicasets/new", 200, REPLICA_SET("new", "2")}},
      EA_OK,
-     "a:old:0 b:new:2 "},
+     "a:web-old:0 b:new:2 "},
     /* A pod without a name is no pod. */
     {"web", NULL, {GET_DEPLOYMENT, {N "pods?", 200, PODS("{'metadata':{}}")}}, EA_OK, ""},
 };
