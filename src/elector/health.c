@@ -1,5 +1,6 @@
 #include "elector/health.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -10,6 +11,7 @@
 
 #define CHECK_INTERVAL_US INT64_C(1000000)
 #define FAILURE_THRESHOLD 3
+#define STARTUP_FAILURES  60 /* The sidecar starts before the application, so early failures are no warning. */
 #define HOST_BYTES        256
 
 struct health_monitor {
@@ -20,6 +22,7 @@ struct health_monitor {
     struct loop_timer timer;
     unsigned failures;
     bool healthy;
+    bool has_passed;
 };
 
 /* Parses http://host[:port][/path] and creates the HTTP client. */
@@ -46,43 +49,71 @@ static enum err read_url(struct health_monitor *h, const char *url, struct error
         error);
 }
 
-static bool file_is_fresh(const struct health_monitor *h)
+static enum err check_file(const struct health_monitor *h, struct error *error)
 {
     struct stat st;
     if (h->options.file[0] == '\0') {
-        return true;
+        return EA_OK;
     }
     if (stat(h->options.file, &st) != 0) {
-        return false;
+        return error_set_errno(error, EA_NOT_FOUND, errno, "--health-file \"%s\"", h->options.file);
     }
     int64_t modified_us = (int64_t)st.st_mtim.tv_sec * 1000000 + st.st_mtim.tv_nsec / 1000;
-    return loop_wall(h->options.loop).us - modified_us <= h->options.file_age_us;
+    int64_t age_us = loop_wall(h->options.loop).us - modified_us;
+    if (age_us > h->options.file_age_us) {
+        return error_set(error, EA_UNAVAILABLE, "--health-file \"%s\" was last modified %lld s ago",
+                         h->options.file, (long long)(age_us / 1000000));
+    }
+    return EA_OK;
 }
 
-static void record_result(struct health_monitor *h, bool passed)
+static enum err check_response(const struct health_monitor *h, struct error *error)
 {
+    if (h->client == NULL) {
+        return EA_OK;
+    }
+    if (h->request.err != EA_OK) {
+        return error_set(error, h->request.err, "--health-url: %s", h->request.error.text);
+    }
+    if (h->request.status / 100 != 2) {
+        return error_set(error, EA_UNAVAILABLE, "--health-url returned status %d", h->request.status);
+    }
+    return EA_OK;
+}
+
+static void finish_check(struct health_monitor *h)
+{
+    struct error error = ERROR_NONE;
+    bool passed = check_response(h, &error) == EA_OK && check_file(h, &error) == EA_OK;
     bool was_healthy = h->healthy;
     h->failures = passed ? 0 : h->failures + 1;
     h->healthy = passed || (was_healthy && h->failures < FAILURE_THRESHOLD);
     loop_timer_start(h->options.loop, &h->timer, mono_add_us(loop_now(h->options.loop), CHECK_INTERVAL_US));
+    if (h->healthy && !was_healthy) {
+        h->has_passed = true;
+        log_info("health", "application is healthy");
+    } else if (h->failures == (h->has_passed ? FAILURE_THRESHOLD : STARTUP_FAILURES)) {
+        log_warning("health", "application is unhealthy; this pod will not lead until it recovers",
+                    LOG_TEXT("why", error.text));
+    } else if (h->failures == FAILURE_THRESHOLD) {
+        log_info("health", "health check has not passed yet; not campaigning until it does",
+                 LOG_TEXT("why", error.text));
+    }
     if (h->healthy != was_healthy) {
-        log_info("health", h->healthy ? "application is healthy"
-                                      : "application is unhealthy; this pod will not lead until it recovers");
         h->options.changed(h->options.user, h->healthy);
     }
 }
 
 static void on_response(struct http_request *request)
 {
-    struct health_monitor *h = request->user;
-    record_result(h, request->err == EA_OK && request->status / 100 == 2 && file_is_fresh(h));
+    finish_check(request->user);
 }
 
 static void run_check(struct loop *loop, struct loop_timer *timer)
 {
     struct health_monitor *h = CONTAINER_OF(timer, struct health_monitor, timer);
     if (h->client == NULL) {
-        record_result(h, file_is_fresh(h));
+        finish_check(h);
         return;
     }
     h->request = (struct http_request){.method = "GET",

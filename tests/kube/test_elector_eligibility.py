@@ -2,6 +2,7 @@
 import pytest
 
 from elector import Subscriber, leading, pod, wait_for
+from harness.agent import free_port
 from harness.previous import BUILD_3, released
 from test_elector import holder, lease
 
@@ -97,3 +98,17 @@ def test_a_hanging_read_of_the_pod_does_not_delay_renewals(kube, sidecar, clock)
     elector = sidecar("pod-0", {"app": None}, strategy="renew", lease_duration="4s")
     clock.wait_for(lambda: kube.asked(verb="update", resource="leases") >= 6, "renewals during the first poll", step=0.2)
     assert elector.leads() and elector.metric("elector_elections_lost") == 0
+
+
+@pytest.mark.parametrize("cause", ["status 403", "refused", "No such file", "last modified"])
+@pytest.mark.repetition(quick="file")
+def test_a_health_check_that_never_passes_is_logged_with_its_cause(kube, sidecar, clock, tmp_path, cause):
+    (tmp_path / "old").touch()
+    clock.jump(3600)
+    flags = {"status 403": {"health_url": kube.url + "/api/v1/namespaces/default/pods/a"}, "refused": {"health_url": f"http://127.0.0.1:{free_port()}/"},
+             "No such file": {"health_file": tmp_path / "missing"}, "last modified": {"health_file": tmp_path / "old"}}[cause]
+    elector = sidecar("pod-0", {"app": None}, strategy="renew", **flags)
+    clock.wait_for(lambda: "application is unhealthy" in elector.output, "the warning", 180, step=0.5)
+    notice, warning = (line for line in elector.log if '"part":"health"' in line)
+    assert "has not passed yet" in notice and cause in notice
+    assert '"level":"warn' in warning and cause in warning
