@@ -28,9 +28,10 @@ struct route_group_server {
 struct sse_subscriber {
     struct http_api *api;
     struct exchange *ex;
-    struct list link;   /* In api->subscribers. */
-    bool is_congested;  /* True while the connection's output buffer is full. */
-    bool missed_update; /* True if an update was skipped while the buffer was full. */
+    struct list link;       /* In api->subscribers. */
+    struct mono idle_since; /* When the stream began, or the last event or separator was sent. */
+    bool is_congested;      /* True while the connection's output buffer is full. */
+    bool missed_update;     /* True if an update was skipped while the buffer was full. */
 };
 
 struct http_api {
@@ -108,6 +109,7 @@ static void send_state(struct sse_subscriber *s, const struct http_api_view *vie
     encode_leader(view, &data);
     struct sse_event event = {.id = str_from(id, state_id(view, id)), .data = buf_str(&data)};
     s->is_congested = sse_send(s->ex, &event) > EXCHANGE_HIGH_BYTES;
+    s->idle_since = loop_now(s->api->options.loop);
     buf_fini(&data);
 }
 
@@ -147,6 +149,7 @@ static void subscribe(struct http_api *api, struct exchange *ex)
     struct sse_subscriber *s = mem_zalloc(sizeof *s);
     s->api = api;
     s->ex = ex;
+    s->idle_since = loop_now(api->options.loop);
     list_insert(&api->subscribers, &s->link);
     ex->user = s;
     ex->on_gone = on_gone;
@@ -167,13 +170,29 @@ void http_api_leader_changed(struct http_api *api)
     }
 }
 
+static void send_keepalive(struct sse_subscriber *s, struct mono now)
+{
+    if (mono_sub(now, s->idle_since) < SSE_IDLE_MAX_US) {
+        s->is_congested = sse_send_keepalive(s->ex) > EXCHANGE_HIGH_BYTES;
+        return;
+    }
+    /* Prefer the state to a separator, because clients written for nais/elector expect data in every event. */
+    struct http_api_view view = s->api->options.get_view(s->api->options.user);
+    if (view.known) {
+        send_state(s, &view);
+    } else {
+        s->idle_since = now;
+        s->is_congested = sse_send_separator(s->ex) > EXCHANGE_HIGH_BYTES;
+    }
+}
+
 static void send_keepalives(struct loop *loop, struct loop_timer *timer)
 {
     struct http_api *api = CONTAINER_OF(timer, struct http_api, keepalive_timer);
     for (struct list *at = api->subscribers.next; at != &api->subscribers; at = at->next) {
         struct sse_subscriber *s = CONTAINER_OF(at, struct sse_subscriber, link);
         if (!s->is_congested) {
-            s->is_congested = sse_send_keepalive(s->ex) > EXCHANGE_HIGH_BYTES;
+            send_keepalive(s, loop_now(loop));
         }
     }
     loop_timer_start(loop, timer, mono_add_us(loop_now(loop), KEEPALIVE_US));

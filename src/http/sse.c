@@ -82,6 +82,15 @@ size_t sse_send_keepalive(struct exchange *ex)
     return exchange_write(ex, STR(":\n"));
 }
 
+size_t sse_send_separator(struct exchange *ex)
+{
+    /*
+     * Python's sseclient reports an event without data after two equal line endings, so these differ. It also
+     * reads the CRLF that ends an HTTP/1.1 chunk, so a second comment follows the empty line.
+     */
+    return exchange_write(ex, STR(":\n\r\n:\n"));
+}
+
 struct str sse_last_id(const struct exchange *ex)
 {
     return ex->header[HTTP_LAST_EVENT_ID];

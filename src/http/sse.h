@@ -13,6 +13,12 @@
 #include "base/buf.h"
 #include "http/exchange.h"
 
+/*
+ * How long a stream may carry only keepalives. Spring WebFlux buffers them until an empty line, and fails when its
+ * buffer is full, by default after 46 days.
+ */
+#define SSE_IDLE_MAX_US INT64_C(86400000000)
+
 struct sse_event {
     struct str id;   /* Optional. Must not contain CR, LF or NUL. */
     struct str name; /* Optional event type. Clients default to "message". */
@@ -29,6 +35,8 @@ void sse_start(struct exchange *ex);
 size_t sse_send(struct exchange *ex, const struct sse_event *event);
 /* Sends a comment line, which clients ignore, so that proxies do not time out. Returns the output backlog. */
 size_t sse_send_keepalive(struct exchange *ex);
+/* Sends a keepalive and an empty line, for a stream that has no event to repeat. Returns the output backlog. */
+size_t sse_send_separator(struct exchange *ex);
 
 /* Returns the Last-Event-ID header that a reconnecting client sends, or an empty string. */
 struct str sse_last_id(const struct exchange *ex);

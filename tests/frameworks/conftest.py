@@ -5,7 +5,7 @@ import sys
 import pytest
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(TESTS / "clients"), str(TESTS / "integration")]
+sys.path[:0] = [str(TESTS / "clients"), str(TESTS / "integration"), str(TESTS / "kube")]
 pytest.register_assert_rewrite("rig_fixtures")
 
 from harness.clock_fixtures import clock, clock_first  # noqa: E402, F401

@@ -11,6 +11,7 @@ static const char head[] =
     "| `GET /` | `--http` | `name` (empty without a leader) and `last_update`, the time it changed. 503 and "
     "`{}` while the leader is unknown. |\n"
     "| `GET /sse` | `--http` | The same object as server-sent events, with a keepalive every 15 s. An "
+    "unchanged state is repeated once a day. An "
     "unknown leader has an empty name. Supports `Last-Event-ID`. |\n"
     "| `GET /leader` | `--http` and `--probe-address` | 200 while this pod leads, otherwise 503. |\n"
     "| `GET /healthz` | `--probe-address` | 200 while running |\n"

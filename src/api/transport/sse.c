@@ -35,6 +35,7 @@ enum err sse_call_read(ProtobufCMessage *request, const struct exchange *ex, str
 struct sse_call {
     struct loop_timer keepalive;
     struct api_call *call;
+    struct mono idle_since; /* When the last event or separator was sent. */
     bool has_started;
     struct buf pending; /* Events that were produced before the response started. */
 };
@@ -53,10 +54,14 @@ static void start_response(struct sse_call *events)
 static void on_keepalive(struct loop *loop, struct loop_timer *timer)
 {
     struct sse_call *events = CONTAINER_OF(timer, struct sse_call, keepalive);
-    if (events->has_started) {
+    if (!events->has_started) {
+        start_response(events);
+    } else if (mono_sub(loop_now(loop), events->idle_since) < SSE_IDLE_MAX_US) {
         (void)sse_send_keepalive(events->call->ex);
     } else {
-        start_response(events);
+        /* These events report changes, so none can be repeated. */
+        events->idle_since = loop_now(loop);
+        (void)sse_send_separator(events->call->ex);
     }
     loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), KEEPALIVE_MS));
 }
@@ -78,6 +83,7 @@ size_t sse_call_send(struct api_call *call, struct str packed, struct str event)
             start_response(events);
         }
     }
+    events->idle_since = loop_now(ex->loop);
     if (events->has_started) {
         return exchange_write(ex, event);
     }

@@ -83,8 +83,9 @@ static void writes_say_how_much_waits(void **state)
     record = (struct record){.ex = {.ops = &ops, .started = true}};
     assert_int_equal(sse_send(&record.ex, &(struct sse_event){.data = STR("x")}), 9);
     assert_int_equal(sse_send_keepalive(&record.ex), 11);
+    assert_int_equal(sse_send_separator(&record.ex), 17);
     buf_add(&record.written, "", 1);
-    assert_string_equal(record.written.p, "data: x\n\n:\n");
+    assert_string_equal(record.written.p, "data: x\n\n:\n:\n\r\n:\n");
     buf_fini(&record.written);
 }
 
