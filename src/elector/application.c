@@ -30,8 +30,9 @@ static void observe_unreadable(struct application *a, const struct kube_pod_call
     }
 }
 
-static void log_state(struct application *a, const struct kube_application *state, bool was_down, bool holds)
+static void log_state(struct application *a, const struct kube_pod_call *call, bool was_down, bool holds)
 {
+    const struct kube_application *state = &call->application;
     if (!a->down) {
         if (a->reported_failure) {
             log_info("health", "application container has recovered");
@@ -43,6 +44,8 @@ static void log_state(struct application *a, const struct kube_application *stat
         a->reported_failure = true;
         log_warning("health", "application container is failing; this pod will not lead until it recovers",
                     LOG_TEXT("container", state->container), LOG_TEXT("reason", state->reason));
+    } else if (!was_down && holds && call->stalled) {
+        log_warning("health", "pod status shows no running container; releasing the lease");
     } else if (!was_down && holds) {
         log_warning("health", "pod is not ready; releasing the lease",
                     LOG_TEXT("why", state->unready_reason));
@@ -53,11 +56,17 @@ static void log_state(struct application *a, const struct kube_application *stat
     }
 }
 
-static void observe_status(struct application *a, const struct kube_application *state, bool holds)
+static void observe_status(struct application *a, const struct kube_pod_call *call, bool holds)
 {
+    const struct kube_application *state = &call->application;
     struct mono now = loop_now(a->options.loop);
     bool was_down = a->down;
-    bool failing = state->failing || (a->options.needs_ready && !state->ready);
+    /*
+     * The status can be out of date while this sidecar runs. Followers take over from a pod that appears stalled,
+     * so its leadership must end first. Every new pod briefly appears stalled, and may still campaign.
+     */
+    bool stalled = a->options.is_owner && call->stalled && (holds || was_down);
+    bool failing = stalled || state->failing || (a->options.needs_ready && !state->ready);
     if (failing) {
         a->failing_since = mono_min(a->failing_since, now);
     } else if (state->restarts == a->restarts) {
@@ -70,7 +79,7 @@ static void observe_status(struct application *a, const struct kube_application 
     a->restarts = state->restarts;
     a->may_be_working = state->has_working_container && !a->options.needs_ready;
     a->down = failing && (was_down || !holds || mono_sub(now, a->failing_since) >= GRACE_US);
-    log_state(a, state, was_down, holds);
+    log_state(a, call, was_down, holds);
 }
 
 void application_observe(struct application *a, const struct kube_pod_call *call, bool holds)
@@ -106,7 +115,7 @@ void application_observe(struct application *a, const struct kube_pod_call *call
      * the Lease while any of them may still be working.
      */
     if (!call->terminating) {
-        observe_status(a, &call->application, holds);
+        observe_status(a, call, holds);
     }
 }
 

@@ -19,6 +19,7 @@ struct application_options {
     const char *pod;
     const char *container; /* The container to check. If empty, all are checked. */
     bool needs_ready;      /* True if the leader receives traffic, so that its pod must also be ready. */
+    bool is_owner;         /* With --strategy=owner, a leader also steps down while its pod is stalled. */
     void (*checked)(void *user, const struct kube_pod_call *call); /* Called after each poll. */
     void *user;
 };

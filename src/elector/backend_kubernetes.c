@@ -14,9 +14,10 @@
 #include "elector/routing.h"
 #include "kube/lease_sharing.h"
 
-#define CALL_TIMEOUT_US INT64_C(5000000) /* The timeout of one request to the API server. */
-#define DENIED_RETRY_US INT64_C(5000000)
-#define SECOND_US       INT64_C(1000000)
+#define CALL_TIMEOUT_US  INT64_C(5000000) /* The timeout of one request to the API server. */
+#define DENIED_RETRY_US  INT64_C(5000000)
+#define STATUS_FORBIDDEN 403
+#define SECOND_US        INT64_C(1000000)
 
 struct kubernetes_backend {
     struct backend_options host;
@@ -157,7 +158,10 @@ static void on_lease_response(struct kube_lease_call *call)
     enum lease_election_outcome outcome = outcome_of(self, call->err, call->maybe_applied);
     bool wrote = self->pending != LEASE_ELECTION_READ && outcome == LEASE_ELECTION_DONE;
     self->written += wrote;
-    if (call->request.denial == KUBE_DENIAL_OWNER) {
+    if (self->election.inherited && self->pending == LEASE_ELECTION_UPDATE &&
+        call->request.status == STATUS_FORBIDDEN) {
+        lease_election_accept_inherited(&self->election, loop_now(self->loop));
+    } else if (call->request.denial == KUBE_DENIAL_OWNER) {
         log_denied_takeover(self, &call->error);
     } else if (outcome == LEASE_ELECTION_FAILED || outcome == LEASE_ELECTION_UNKNOWN) {
         log_failure(self, &call->error);
@@ -248,6 +252,7 @@ static void on_holder_response(struct kube_pod_call *call)
     struct holder_pod pod = {.uid = call->uid,
                              .terminated = call->terminated,
                              .terminating = call->terminating,
+                             .stalled = call->stalled,
                              .grace_us = call->grace_us};
     bool was_gone = holder_is_gone(holder, loop_refresh(self->loop));
     bool failed = outcome == LEASE_ELECTION_FAILED || outcome == LEASE_ELECTION_UNKNOWN;
@@ -263,6 +268,9 @@ static void on_holder_response(struct kube_pod_call *call)
     if (is_waiting && !self->logged_wait) {
         log_info("election", "lease was deleted while the leader's pod is terminating; waiting for that pod",
                  LOG_TEXT("pod", self->election.deleted.holder));
+    } else if (!was_gone && is_gone && holder_is_stalled(holder)) {
+        log_warning("election", "the leader's pod cannot start; its lease is available",
+                    LOG_TEXT("pod", self->election.polled_holder));
     } else if (!was_gone && is_gone && (!holder->lease_deleted || self->logged_wait)) {
         log_info("election", "the leader's pod has terminated; its lease is available",
                  LOG_TEXT("pod", self->election.polled_holder));
@@ -499,14 +507,16 @@ static enum err open_backend(void **out, const struct backend_options *host, str
     bool use_pod_namespace =
         o->strategy == LEASE_ELECTION_RENEW && o->kubeconfig[0] == '\0' && kube_namespace(self->kube) != NULL;
     self->pod_namespace = use_pod_namespace ? kube_namespace(self->kube) : o->election_namespace;
-    application_init(&self->application, &(struct application_options){.loop = self->loop,
-                                                                       .kube = self->kube,
-                                                                       .ns = self->pod_namespace,
-                                                                       .pod = o->pod_name,
-                                                                       .container = o->container,
-                                                                       .needs_ready = o->service[0] != '\0',
-                                                                       .checked = on_application_checked,
-                                                                       .user = self});
+    application_init(&self->application,
+                     &(struct application_options){.loop = self->loop,
+                                                   .kube = self->kube,
+                                                   .ns = self->pod_namespace,
+                                                   .pod = o->pod_name,
+                                                   .container = o->container,
+                                                   .needs_ready = o->service[0] != '\0',
+                                                   .is_owner = o->strategy == LEASE_ELECTION_OWNER,
+                                                   .checked = on_application_checked,
+                                                   .user = self});
     release_check_init(&self->release_check, &(struct release_check_options){.loop = self->loop,
                                                                              .kube = self->kube,
                                                                              .ns = o->election_namespace,

@@ -18,15 +18,27 @@
 #define GONE_US INT64_C(30000000)
 /* How long to wait for a pod that cannot be read after its Lease was deleted. Assumes the default grace period. */
 #define UNREADABLE_US (INT64_C(30000000) + NODE_LOST_US)
+/* How long a pod may be stalled. If its sidecar does run, it steps down within half of this time. */
+#define STALLED_US INT64_C(30000000)
 
 void holder_init(struct holder *holder)
 {
-    *holder = (struct holder){.poll_at = {INT64_MIN}, .free_from = MONO_NEVER};
+    *holder = (struct holder){.stalled_since = MONO_NEVER, .poll_at = {INT64_MIN}, .free_from = MONO_NEVER};
+}
+
+/* A stalled pod can start at any time, so each poll must confirm the stall. */
+static void forget_stall(struct holder *holder)
+{
+    if (holder_is_stalled(holder)) {
+        holder->stalled_since = holder->free_from = MONO_NEVER;
+    }
 }
 
 void holder_observe(struct holder *holder, const struct holder_pod *pod, const char *owner, struct mono now)
 {
     bool exists = pod->uid != NULL && (owner[0] == '\0' || strcmp(pod->uid, owner) == 0);
+    struct mono stalled_since = mono_min(holder->stalled_since, now);
+    forget_stall(holder);
     if (holder->lease_deleted && !holder->is_terminating) {
         holder->free_from = MONO_NEVER; /* Discard the limit that a failed poll has set. */
     }
@@ -36,7 +48,8 @@ void holder_observe(struct holder *holder, const struct holder_pod *pod, const c
         return;
     }
     if (exists && !pod->terminated && !pod->terminating) {
-        holder->free_from = MONO_NEVER;
+        holder->stalled_since = pod->stalled ? stalled_since : MONO_NEVER;
+        holder->free_from = pod->stalled && mono_sub(now, stalled_since) >= STALLED_US ? now : MONO_NEVER;
         return;
     }
     int64_t wait_us = !exists ? GONE_US : pod->terminated ? 0 : pod->grace_us + NODE_LOST_US;
@@ -45,6 +58,7 @@ void holder_observe(struct holder *holder, const struct holder_pod *pod, const c
 
 void holder_note_poll_failed(struct holder *holder, bool is_denied, struct mono now)
 {
+    forget_stall(holder);
     /* Without a Lease, no event would end the wait. A pod that was seen terminating already has a limit. */
     if (holder->lease_deleted && !holder->is_terminating) {
         holder->free_from = mono_min(holder->free_from, mono_add_us(now, is_denied ? 0 : UNREADABLE_US));

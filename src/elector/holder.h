@@ -4,6 +4,7 @@
  *
  *   Holder's pod         The Lease can be acquired
  *   running              Never.
+ *   stalled              After polls have shown that for 30 s, and only until the next poll.
  *   failed or succeeded  Immediately. Kubernetes may keep such a pod and its Lease indefinitely.
  *   terminating          30 s after the pod's grace period. Its node is then assumed to be down.
  *   deleted              After 30 s. Kubernetes normally garbage-collects the Lease before that.
@@ -24,15 +25,17 @@
 struct holder {
     bool was_polled; /* True once a read of the pod has completed, successfully or not. */
     bool lease_deleted;
-    bool is_terminating;   /* As of the last successful poll. */
-    struct mono poll_at;   /* When to read the pod next. */
-    struct mono free_from; /* When the Lease becomes available. MONO_NEVER while the pod seems alive. */
+    bool is_terminating;       /* As of the last successful poll. */
+    struct mono stalled_since; /* MONO_NEVER unless the last poll showed a stalled pod. */
+    struct mono poll_at;       /* When to read the pod next. */
+    struct mono free_from;     /* When the Lease becomes available. MONO_NEVER while the pod seems alive. */
 };
 
 struct holder_pod {
     const char *uid; /* NULL if no pod has this name. */
     bool terminated;
     bool terminating;
+    bool stalled; /* See kube_pod_is_stalled(). */
     int64_t grace_us;
 };
 
@@ -50,6 +53,11 @@ void holder_schedule_poll(struct holder *holder, struct mono now, struct rng *rn
 
 /* Records that the Lease was deleted, and schedules an immediate poll. */
 void holder_note_lease_deleted(struct holder *holder);
+
+static inline bool holder_is_stalled(const struct holder *holder)
+{
+    return mono_before(holder->stalled_since, MONO_NEVER);
+}
 
 static inline bool holder_is_gone(const struct holder *holder, struct mono now)
 {

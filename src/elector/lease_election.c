@@ -118,7 +118,8 @@ static enum lease_election_state derive_state(const struct lease_election *elect
     }
     bool valid = !election->unhealthy && (is_renew(election) ? mono_before(now, election->valid_until)
                                                              : !release_may_be_applied(election));
-    return lease_is_ours(election) && valid ? LEASE_ELECTION_LEADING : LEASE_ELECTION_HELD;
+    return lease_is_ours(election) && valid && !election->inherited ? LEASE_ELECTION_LEADING
+                                                                    : LEASE_ELECTION_HELD;
 }
 
 /*
@@ -240,6 +241,7 @@ static bool accept_if_current(struct lease_election *election, const struct leas
     if (!has_same_holder(lease, &election->lease)) {
         holder_init(&election->holder);
         election->conflicts = 0;
+        election->inherited = false;
     }
     if (is_renewed(lease, &election->lease)) {
         election->observed = now;
@@ -316,6 +318,12 @@ void lease_election_observe_deleted(struct lease_election *election, const char 
     }
     COPY(election->deleted_uid, uid);
     election->confirmed_at = now;
+    update_state(election, now);
+}
+
+void lease_election_accept_inherited(struct lease_election *election, struct mono now)
+{
+    election->inherited = false;
     update_state(election, now);
 }
 
@@ -503,8 +511,9 @@ static enum lease_election_action choose_action(struct lease_election *election,
     }
     enum lease_election_action action = is_renew(election) ? renew_action(election, write, now, wall)
                                                            : owner_action(election, write, now, wall);
-    return action == LEASE_ELECTION_NOTHING && holder_poll_is_due(election, now) ? LEASE_ELECTION_GET_HOLDER
-                                                                                 : action;
+    /* A stalled pod may start while the takeover is being retried. */
+    bool may_poll = action == LEASE_ELECTION_NOTHING || holder_is_stalled(&election->holder);
+    return may_poll && holder_poll_is_due(election, now) ? LEASE_ELECTION_GET_HOLDER : action;
 }
 
 enum lease_election_action lease_election_next_action(struct lease_election *election,
@@ -689,7 +698,10 @@ void lease_election_complete_pod(struct lease_election *election, enum lease_ele
         election->pod_checked = true;
     } else if (ours) {
         election->failures = 0;
-        COPY(election->pod, uid);
+        if (election->pod[0] == '\0') {
+            COPY(election->pod, uid);
+            election->inherited = lease_is_ours(election);
+        }
         election->pod_checked = true;
     } else if (outcome == LEASE_ELECTION_FAILED || outcome == LEASE_ELECTION_UNKNOWN) {
         schedule_retry(election, now);

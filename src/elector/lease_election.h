@@ -169,6 +169,11 @@ struct lease_election {
     bool pod_checked;
     bool has_acquired;      /* True if acquired_uid, acquired_transitions and acquire_time are valid. */
     bool write_unconfirmed; /* True if the outcome of `write`, sent at unconfirmed_sent, is unknown. */
+    /*
+     * For --strategy=owner: an earlier process in this pod acquired the Lease. A follower may be about to take it
+     * over, so this process must acquire it again before it leads. Only one of the two writes can succeed.
+     */
+    bool inherited;
     bool read_needed;
     /* True if the application is unhealthy. The pod then releases the Lease and does not campaign. */
     bool unhealthy;
@@ -194,6 +199,8 @@ void lease_election_init(struct lease_election *election, const struct lease_ele
  */
 bool lease_election_observe(struct lease_election *election, const struct lease_snapshot *lease,
                             struct mono now);
+/* Leads on an inherited Lease without a write. Call it if the Role forbids updates, and so any takeover. */
+void lease_election_accept_inherited(struct lease_election *election, struct mono now);
 /* Records that the Lease with this UID was deleted. */
 void lease_election_observe_deleted(struct lease_election *election, const char *uid, struct mono now);
 /*

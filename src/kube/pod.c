@@ -10,6 +10,21 @@
 #define GRACE_MAX_S     86400
 #define US_PER_S        INT64_C(1000000)
 
+static bool is_running(const json_t *status)
+{
+    return json_object_get(json_object_get(status, "state"), "running") != NULL;
+}
+
+static bool any_is_running(const json_t *statuses)
+{
+    for (size_t i = 0; i < json_array_size(statuses); i++) {
+        if (is_running(json_array_get(statuses, i))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /*
  * Returns true if the pod has finished and none of its containers is running. A kubelet can report the phase
  * Failed or Succeeded while containers are still running.
@@ -20,11 +35,7 @@ static bool has_terminated(const json_t *pod)
     const char *phase = json_string_value(json_object_get(status, "phase"));
     const json_t *containers = json_object_get(status, "containerStatuses");
     bool terminated = phase != NULL && (strcmp(phase, "Failed") == 0 || strcmp(phase, "Succeeded") == 0);
-    for (size_t i = 0; terminated && i < json_array_size(containers); i++) {
-        const json_t *state = json_object_get(json_array_get(containers, i), "state");
-        terminated = json_object_get(state, "running") == NULL;
-    }
-    return terminated;
+    return terminated && !any_is_running(containers);
 }
 
 static int64_t grace_of(const json_t *pod)
@@ -148,14 +159,39 @@ void kube_pod_read_application(const json_t *pod, const char *container, struct 
         if (all || str_eq(text_at(status, "name"), name)) {
             add_container(out, status, !restarts_after_success(spec, text_at(status, "name")));
             out->has_working_container |=
-                json_object_get(json_object_get(status, "state"), "running") != NULL &&
-                !str_eq(text_at(status, "name"), STR("elector"));
+                is_running(status) && !str_eq(text_at(status, "name"), STR("elector"));
             initializing = initializing || str_eq(waiting_reason(status), STR("PodInitializing"));
         }
     }
     for (size_t i = 0; initializing && i < json_array_size(init); i++) {
         add_container(out, json_array_get(init, i), true);
     }
+}
+
+static bool has_running_sidecar(const json_t *pod)
+{
+    const json_t *specs = json_object_get(json_object_get(pod, "spec"), "initContainers");
+    const json_t *statuses = json_object_get(json_object_get(pod, "status"), "initContainerStatuses");
+    for (size_t i = 0; i < json_array_size(specs); i++) {
+        const json_t *spec = json_array_get(specs, i);
+        if (str_eq(text_at(spec, "restartPolicy"), STR("Always")) &&
+            is_running(find_named(statuses, text_at(spec, "name")))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool kube_pod_is_stalled(const json_t *pod)
+{
+    const json_t *regular = json_object_get(json_object_get(pod, "status"), "containerStatuses");
+    if (json_array_size(regular) == 0 || any_is_running(regular)) {
+        return false;
+    }
+    /* A running sidecar need not be the elector. A service mesh starts its proxy before all init containers. */
+    struct kube_application application;
+    kube_pod_read_application(pod, NULL, &application);
+    return application.failing || !has_running_sidecar(pod);
 }
 
 static void on_pod(struct kube_request *request)
@@ -179,6 +215,7 @@ static void on_pod(struct kube_request *request)
         }
         call->terminating = json_is_string(json_object_get(meta, "deletionTimestamp"));
         call->terminated = has_terminated(doc);
+        call->stalled = kube_pod_is_stalled(doc);
         call->grace_us = grace_of(doc);
         call->labels = json_object_get(meta, "labels");
         kube_pod_read_application(doc, call->container, &call->application);
@@ -197,7 +234,7 @@ void kube_pod_get(struct kube *kube, struct kube_pod_call *call, const char *ns,
     call->kube = kube;
     call->uid[0] = '\0';
     call->labels = NULL;
-    call->terminating = call->terminated = false;
+    call->terminating = call->terminated = call->stalled = false;
     call->request = (struct kube_request){
         .method = KUBE_GET,
         .what = "get pods",

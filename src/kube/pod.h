@@ -30,6 +30,12 @@ struct kube_application {
  */
 void kube_pod_read_application(const json_t *pod, const char *container, struct kube_application *out);
 
+/*
+ * Returns true if no regular container is running, and either no native sidecar is running or the application
+ * is failing. A pod without container statuses is not stalled.
+ */
+bool kube_pod_is_stalled(const json_t *pod);
+
 /* A GET request for one pod. The caller sets the first four members, and the others hold the result. */
 struct kube_pod_call {
     struct mono deadline;
@@ -44,6 +50,7 @@ struct kube_pod_call {
     char uid[KUBE_UID_BYTES];
     bool terminating; /* The pod has a deletion timestamp. */
     bool terminated;  /* The phase is Failed or Succeeded, and no container is running. */
+    bool stalled;     /* See kube_pod_is_stalled(). */
     int64_t grace_us; /* The pod's termination grace period. */
     struct kube_application application;
     json_t *labels; /* Valid only until `done` returns. NULL if the pod has no labels or was not read. */

@@ -346,6 +346,40 @@ def test_the_manuals_check_passes_only_in_the_leaders_pod(apply, tmp_path):
         run("kill", "-CONT", *sidecars, check=False)
 
 
+@pytest.mark.parametrize("failure", ["exit 1", "python3 -c 'import time; time.sleep(2)'"], ids=["failing", "hanging"])
+def test_an_owner_that_cannot_start_again_is_replaced_and_returns_as_a_follower(apply, failure):
+    def leads(name):
+        return request(get("pod", name)["status"]["podIP"], 8080, "/leads")
+
+    objects = list(yaml.safe_load_all((ROOT / "deploy/examples/elector-sidecar.yaml").read_text()))
+    (deployment,) = (o["spec"] for o in objects if o["kind"] == "Deployment")
+    deployment["replicas"] = 2
+    spec = deployment["template"]["spec"]
+    spec["volumes"] = [{"name": "setup", "emptyDir": {}}]
+    spec["initContainers"].insert(0, {**spec["containers"][0], "name": "setup", "volumeMounts": [{"name": "setup", "mountPath": "/setup"}],
+                                      "command": ["sh", "-c", f"while [ -e /setup/broken ]; do {failure}; done"]})
+    apply(yaml.safe_dump_all(objects))
+    roll_out("my-app")
+    first = wait_for(lambda: holder("my-app"), "a leader")
+    uid = get("pod", first)["metadata"]["uid"]
+    broken = pathlib.Path(f"/var/lib/kubelet/pods/{uid}/volumes/kubernetes.io~empty-dir/setup/broken")
+    broken.touch()
+    # After the loss of its sandbox, as after a node restart, a pod runs its init containers again.
+    for kind in ("sandbox", "container"):
+        selector = f'labels."io.kubernetes.pod.uid"=={uid},labels."io.cri-containerd.kind"=={kind}'
+        for container in run("ctr", "-n", "k8s.io", "containers", "list", "-q", selector).stdout.split():
+            run("ctr", "-n", "k8s.io", "tasks", "kill", "-s", "KILL", container, check=kind == "sandbox")
+    killed = time.monotonic()
+    second = wait_for(lambda: (name := holder("my-app")) != first and name, "a successor")
+    print(f"\nfailover after {time.monotonic() - killed:.0f} s")
+    wait_for(lambda: leads(second) == "True", "the successor to lead")
+    assert "the leader's pod cannot start" in kubectl("logs", second, "-c", "elector")
+    broken.unlink()
+    wait_for(lambda: is_ready(get("pod", first)), "the former leader to start")
+    assert wait_for(lambda: leads(first), "its application") == "False"
+    assert "this pod is the leader" not in kubectl("logs", first, "-c", "elector") and holder("my-app") == second
+
+
 def sidecar_token():
     (pid,) = run("pgrep", "-x", "elector").stdout.split()
     return pathlib.Path(f"/proc/{pid}/root/var/run/secrets/kubernetes.io/serviceaccount/token").read_text()

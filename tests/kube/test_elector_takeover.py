@@ -1,10 +1,10 @@
-"""The sidecar takes over from a pod that owns the Lease: with OpenShift's admission plugin, and after a foreground deletion."""
+"""The sidecar takes over from a pod that owns the Lease: with OpenShift's admission plugin, after a foreground deletion, or a stall."""
 import pytest
 
 from elector import leading, pod, wait_for
 from manifests import DEPLOY, guide_objects, load_all
 from test_elector import lease
-from test_elector_eligibility import LEASES, PODS
+from test_elector_eligibility import LEASES, PODS, set_state
 from test_manifests import SETS, of_kind
 
 ROLES = {
@@ -13,6 +13,7 @@ ROLES = {
     "component": lambda: load_all((DEPLOY / "kustomize/components/elector/rbac.yaml").read_text()),
 }
 DENIED = "this pod cannot take over the lease"
+STALLED = "the leader's pod cannot start"
 WAITING = "lease was deleted while the leader's pod is terminating"
 
 
@@ -81,3 +82,37 @@ def test_after_a_foreground_deletion_followers_wait_until_the_pod_is_gone(kube_s
         leader.stop()
         kube.remove("Pod", leader.name, gracePeriodSeconds=0)
         clock.wait_for(lambda: leading(sidecars), "the failover", 5)
+
+
+@pytest.fixture
+def owners(openshift, electors):
+    """owners(rules) returns a leader and a follower with these permissions."""
+    def start(rules):
+        openshift.rbac.bind("my-app", rules, "default")
+        first = electors(openshift, "first", token="t", election="my-app")
+        wait_for(first.leads, "the first leader")
+        second = electors(openshift, "second", token="t", election="my-app")
+        wait_for(lambda: second.leader == "first", "the follower")
+        return first, second
+    return start
+
+
+@pytest.mark.parametrize("may_update", [True, False], ids=["permitted", "forbidden"])
+def test_after_a_stalled_owner_starts_again_both_pods_agree_on_the_leader(openshift, electors, owners, clock, may_update):
+    first, second = owners(rules_of("example") if may_update else [{**LEASES, "verbs": ["get", "list", "watch", "create"]}, PODS])
+    first.kill()
+    set_state(openshift, "first", app="PodInitializing")
+    clock.wait_for(lambda: STALLED in second.output and second.leader == ("second" if may_update else ""), "the takeover", 120, step=2)
+    set_state(openshift, "first", app=None)
+    first = electors(openshift, "first", token="t", election="my-app", with_pod=False)
+    clock.wait_for(lambda: first.leader == second.leader == ("second" if may_update else "first"), "both to report the leader", step=2)
+    assert first.metric("elector_elections_won") == (0 if may_update else 1)
+
+
+def test_a_running_owner_that_appears_stalled_steps_down_before_the_takeover(openshift, owners, clock):
+    first, second = owners(rules_of("example"))
+    set_state(openshift, "first", app="ContainerCreating")
+    clock.wait_for(lambda: leading([first, second]) == [second] and "pod status shows no running container" in first.output, "the failover", step=1)
+    assert STALLED not in second.output and not first.metric("elector_is_eligible")
+    set_state(openshift, "first", app=None)
+    clock.wait_for(lambda: first.metric("elector_is_eligible"), "the recovery", step=1)

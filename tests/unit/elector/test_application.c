@@ -16,7 +16,7 @@
 /*
  * Each character of `polls` is one response: r running, R running after a restart, f failing, t failing in a terminating
  * pod, u running but not ready, x API server unavailable, d permission denied. `expected` has a 1 where the application is
- * then down.
+ * then down. S is a stalled pod with the owner strategy, and s with renew.
  */
 static void check_with(bool needs_ready, bool holds, const char *polls, const char *expected)
 {
@@ -29,11 +29,14 @@ static void check_with(bool needs_ready, bool holds, const char *polls, const ch
     log_set_level(LOG_FATAL);
     clock_fake_init(&clock);
     assert_int_equal(loop_new(&loop, &(struct loop_options){.clock = &clock.clock}, &error), EA_OK);
-    application_init(&application, &(struct application_options){
-                                       .loop = loop, .container = "", .needs_ready = needs_ready});
+    application_init(&application, &(struct application_options){.loop = loop,
+                                                                 .container = "",
+                                                                 .needs_ready = needs_ready,
+                                                                 .is_owner = strchr(polls, 'S') != NULL});
     for (size_t i = 0; polls[i] != '\0'; i++) {
         call.err = polls[i] == 'x' ? EA_UNAVAILABLE : polls[i] == 'd' ? EA_DENIED : EA_OK;
         call.terminating = polls[i] == 't';
+        call.stalled = polls[i] == 's' || polls[i] == 'S';
         call.application.failing = polls[i] == 'f' || polls[i] == 't';
         call.application.ready = polls[i] == 'r' || polls[i] == 'R';
         call.application.restarts += polls[i] == 'R';
@@ -106,9 +109,18 @@ static void a_missing_permission_does_not_prevent_an_election(void **state)
     check(false, "fdd", "100");
 }
 
+static void a_stall_stops_only_a_leading_owner(void **state)
+{
+    check(true, "SSrSSSr", "0000010");
+    check(true, "ssss", "0000");
+    check(false, "SSSS", "0000");
+    check(false, "fSr", "110");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_stall_stops_only_a_leading_owner),
         cmocka_unit_test(readiness_counts_only_with_a_service),
         cmocka_unit_test(unknown_readiness_stops_only_a_follower),
         cmocka_unit_test(a_follower_is_down_immediately_and_until_it_recovers),

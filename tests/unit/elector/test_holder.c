@@ -52,9 +52,38 @@ static void what_was_seen_first_counts_until_the_pod_lives_again(void **state)
     assert_false(holder_is_gone(&holder, (struct mono){3600 * SECOND}));
 }
 
+static void only_an_uninterrupted_stall_frees_the_lease(void **state)
+{
+    static const struct {
+        const char *polls; /* One every 10 s: stalled, running, terminating, or an error. */
+        bool is_free;
+    } rows[] = {
+        {"sss", false},   {"ssss", true},    {"ssssr", false},  {"sssse", false},
+        {"sssst", false}, {"ssrsss", false}, {"ssesss", false}, {"sessss", true},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct holder holder;
+        struct mono now = {0};
+        holder_init(&holder);
+        for (const char *poll = rows[i].polls; *poll != '\0'; poll++) {
+            struct holder_pod pod = {.uid = "p", .stalled = *poll == 's', .terminating = *poll == 't'};
+            if (*poll == 'e') {
+                holder_note_poll_failed(&holder, false, now);
+            } else {
+                holder_observe(&holder, &pod, "p", now);
+            }
+            now = mono_add_us(now, 10 * SECOND);
+        }
+        if (holder_is_gone(&holder, now) != rows[i].is_free) {
+            fail_msg("polls: %s", rows[i].polls);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_an_uninterrupted_stall_frees_the_lease),
         cmocka_unit_test(when_a_lease_is_free_its_pod_tells),
         cmocka_unit_test(what_was_seen_first_counts_until_the_pod_lives_again),
     };

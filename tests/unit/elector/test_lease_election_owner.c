@@ -235,18 +235,40 @@ static void an_owner_writes_the_lease_again_after_a_release_with_an_unknown_outc
     assert_true(lease_election_leads(&s.election));
 }
 
-static void a_restarted_owner_finds_its_own_lease(void **state)
+static void a_restarted_owner_leads_only_after_it_has_written_its_lease(void **state)
 {
     struct scene s;
-    scene_init(&s, LEASE_ELECTION_OWNER);
-    assert_int_equal(next(&s), LEASE_ELECTION_READ);
-    struct lease_snapshot l = lease("l0", "5", "me");
-    snprintf(l.owner, sizeof l.owner, "pod-1");
-    answer(&s, LEASE_ELECTION_DONE, &l);
-    assert_false(lease_election_leads(&s.election));
+    struct lease_snapshot l = owned("l0", "5", "me", "pod-1");
+    follow_an_owner(&s, &l);
+    assert_int_equal(next(&s), LEASE_ELECTION_UPDATE);
+    answer(&s, LEASE_ELECTION_FAILED, NULL);
+    pass(&s, 3 * SECOND);
+    expect_leader(&s, "");
+    expect_taken(&s);
+
+    follow_an_owner(&s, &l);
+    assert_int_equal(next(&s), LEASE_ELECTION_UPDATE);
+    answer(&s, LEASE_ELECTION_CONFLICT, NULL); /* A follower's takeover came first. */
+    see(&s, owned("l0", "6", "other", "pod-2"));
+    assert_int_equal(s.election.won, 0);
+}
+
+static void the_write_of_a_restarted_owner_cancels_the_takeover(void **state)
+{
+    const struct holder_pod stalled = {.uid = "pod-2", .stalled = true};
+    struct scene s;
+    struct lease_snapshot l = owned("l1", "10", "other", "pod-2");
+    follow_an_owner(&s, &l);
+    find_holder(&s, LEASE_ELECTION_DONE, &stalled);
+    pass(&s, 30 * SECOND);
+    find_holder(&s, LEASE_ELECTION_DONE, &stalled);
     assert_int_equal(next(&s), LEASE_ELECTION_GET_POD);
+    l = owned("l1", "11", "other", "pod-2");
+    l.transitions++;
+    see(&s, l);
     lease_election_complete_pod(&s.election, LEASE_ELECTION_DONE, "pod-1", s.now);
-    assert_true(lease_election_leads(&s.election));
+    find_holder(&s, LEASE_ELECTION_DONE, &stalled);
+    assert_int_equal(next(&s), LEASE_ELECTION_NOTHING);
 }
 
 static void a_create_without_answer_is_found_by_reading(void **state)
@@ -446,7 +468,8 @@ int main(void)
         cmocka_unit_test(a_lease_of_a_former_pod_of_our_name_is_not_ours),
         cmocka_unit_test(an_unhealthy_owner_retries_the_release_and_leads_again_if_it_was_rejected),
         cmocka_unit_test(an_owner_writes_the_lease_again_after_a_release_with_an_unknown_outcome),
-        cmocka_unit_test(a_restarted_owner_finds_its_own_lease),
+        cmocka_unit_test(a_restarted_owner_leads_only_after_it_has_written_its_lease),
+        cmocka_unit_test(the_write_of_a_restarted_owner_cancels_the_takeover),
         cmocka_unit_test(a_create_without_answer_is_found_by_reading),
         cmocka_unit_test(old_news_of_a_deleted_lease_are_no_news),
         cmocka_unit_test(a_list_that_is_older_than_our_win_does_not_end_it),

@@ -130,10 +130,43 @@ static void a_completed_container_fails_only_if_it_will_be_restarted(void **stat
     }
 }
 
+static void a_pod_is_stalled_when_its_application_cannot_be_running(void **state)
+{
+    const char *running = "'running': {}";
+    const char *waiting = "'waiting': {'reason': 'PodInitializing'}";
+    const char *failing = "'waiting': {'reason': 'CrashLoopBackOff'}";
+    const struct {
+        const char *setup;
+        const char *sidecar;
+        const char *application;
+        bool stalled;
+    } rows[] = {
+        {waiting, waiting, waiting, true},  {failing, waiting, waiting, true},
+        {running, waiting, waiting, true},  {failing, running, waiting, true},
+        {waiting, running, failing, true},  {running, running, waiting, false},
+        {waiting, failing, running, false},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        char text[600];
+        (void)snprintf(
+            text, sizeof text,
+            "{'spec': {'initContainers': [{'name': 'i'}, {'name': 's', 'restartPolicy': 'Always'}]}, "
+            "'status': {'initContainerStatuses': [{'name': 'i', 'state': {%s}}, "
+            "{'name': 's', 'state': {%s}}], 'containerStatuses': [{'name': 'a', 'state': {%s}}]}}",
+            rows[i].setup, rows[i].sidecar, rows[i].application);
+        json_t *pod = test_json(text);
+        assert_int_equal(kube_pod_is_stalled(pod), rows[i].stalled);
+        json_object_del(pod, "status");
+        assert_false(kube_pod_is_stalled(pod));
+        json_decref(pod);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         RIG_TEST(a_pod_is_over_when_nothing_in_it_will_ever_run),
+        cmocka_unit_test(a_pod_is_stalled_when_its_application_cannot_be_running),
         cmocka_unit_test(the_application_fails_when_a_container_cannot_run),
         cmocka_unit_test(a_completed_container_fails_only_if_it_will_be_restarted),
     };
