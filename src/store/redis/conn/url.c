@@ -135,7 +135,7 @@ struct url_parser {
     bool needs_tls;   /* a parameter is meaningless without TLS */
     bool needs_chain; /* a parameter requires a verified certificate */
     bool needs_host_name;
-    struct str rejected; /* the name of an unsupported parameter, if it is safe to print */
+    struct str rejected; /* a parameter's name, which the error shows instead of the URL */
 };
 
 /* Credentials without a colon are a password, as in Lettuce, unless they are the default user's name. */
@@ -201,11 +201,14 @@ static const char *ignore_parameter(struct url_parser *parser, struct str name, 
         return NULL;
     }
     if (parser->has_password_parameter) { /* the name could be a part of the password */
-        return "unknown parameter after the password; write & in a password as %26";
+        parser->rejected = STR("password");
+        return "an unknown parameter follows; remove it, or write & in the password as %26";
     }
     if (type == REDIS_UNUSED_CRITICAL || value.n == 0) {
         parser->rejected = value.n > 0 ? name : STR("");
-        return "unsupported parameter, which could affect TLS, the login or the server; remove it";
+        return prefix_length(value, "?;") < value.n
+                   ? "unsupported separator; write & between parameters"
+                   : "unsupported parameter, which could affect TLS, the login or the server; remove it";
     }
     struct buf names = BUF_EMPTY;
     if (parser->url->unknown != NULL) {

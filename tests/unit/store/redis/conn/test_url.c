@@ -81,6 +81,8 @@ static void every_mistake_is_named(void **state)
     expect_wrong("redis://[::1", "redis.urls: redis://[::1: missing ] after the IPv6 address");
     expect_wrong("redis://[::1]7", "redis.urls: redis://***: only :port may follow the ] of an IPv6 address");
     expect_wrong("redis://a/x", "redis.urls: redis://a/***: the database must be a number from 0 to 65535");
+    expect_wrong("redis://a?password=hun&ter2=x", "redis.urls: \"password\": an unknown parameter follows; "
+                                                  "remove it, or write & in the password as %26");
     expect_wrong("redis://a?addr=", "redis.urls: redis://a?addr=: the host is missing");
     expect_wrong("redis://a#x", "redis.urls: redis://a#***: a # must be written as %23");
     expect_wrong("redis://user:@a", "redis.urls: redis://user:***@a: the password is empty");
@@ -204,9 +206,9 @@ static void sentinel_and_unix_urls_are_parsed(void **state)
         {"rediss://a?ssl_min_version=772", "\"ssl_min_version\": unsupported"},
         {"redis://a?sssl=true", "unsupported"},
         {"redis://a?sentinelMasterId=m", "unsupported"},
-        {"redis://a?family=0?ssl=true", "unsupported"},
+        {"redis://a?family=0?ssl=true", "write & between"},
+        {"redis://a?timeout=5s;ssl=true", "write & between"},
         {"redis://a?hunter2", "?***: unsupported"},
-        {"redis://a?password=p&color=red", "%26"},
         {"redis://:p@a?password=q", "twice"},
         {"redis://u:p@a?username=v", "twice"},
         {"redis://a?username=u", "password is empty"},
