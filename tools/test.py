@@ -77,7 +77,7 @@ BUILDS: dict[str, dict[str, Any]] = {
         "tests": re.compile(r"unit-(base-(flight|log)|client-|kube-client_resolve|metrics-|net-(connect|dns|loop)|store-(embedded_(?!table)|store))|conformance-.*-3-lanes"),
         # What the integration tests start.
         "programs": ["election_archive", "election-agent", "electctl", "elector", "agent-rig", "election_rig", "election_guest", "crowd_member", "server_clock",
-                     "example-either", "example-fenced", "example-minimal", "example-priority", "example-service"],
+                     "example-child", "example-either", "example-fenced", "example-minimal", "example-priority", "example-service"],
     },
     "coverage": {
         "dir": "build-coverage",

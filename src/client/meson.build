@@ -6,7 +6,7 @@ client_version_h = configure_file(
 client_inc = [src_inc, include_directories('../../include')]
 client_lib = static_library(
   'client',
-  files('agent_store.c', 'callbacks.c', 'drivers.c', 'engine.c', 'failover/failover.c', 'failover/requests.c', 'job.c', 'library.c', 'peers.c', 'setting_names.c', 'settings.c', 'shared_lease.c', 'status.c'),
+  files('agent_store.c', 'callbacks.c', 'drivers.c', 'engine.c', 'failover/failover.c', 'failover/requests.c', 'failover/yield.c', 'job.c', 'library.c', 'peers.c', 'setting_names.c', 'settings.c', 'shared_lease.c', 'status.c'),
   client_version_h,
   include_directories: client_inc,
   dependencies: [agent_client_dep, http_client_dep, store_postgres_dep, store_redis_dep, net_dep, core_dep, base_dep],

@@ -41,7 +41,7 @@ class Scene:
         self.schedule = daily_since_a_minute() if client in C_CLIENTS else owed(self.agent, "job").schedule
         self.replicas: list[Replica] = []
         self.commands: list[Program] = []
-        # The holders that can take any time to stop. electctl has --kill-after, and libelection renews for only one more term.
+        # The holders that can take any time to stop. electctl has --kill-after, and libelection renews for one more term unless it closes.
         self.patient = () if client in C_CLIENTS else self.holders
 
     def add(self, name: str, endpoints: str, store: str, **options: Any) -> Replica:
@@ -126,7 +126,7 @@ class Scene:
 def close(scene: Scene, **options: Any) -> None:
     scene.start(**options)
     scene.a.close()
-    scene.stop_slowly(scene.patient)
+    scene.stop_slowly((*scene.patient, "libelection"))
 
 
 def failing_logger(scene: Scene) -> None:
@@ -303,8 +303,10 @@ def drain_timeout(scene: Scene) -> None:
 
 
 def overlong_stop(scene: Scene) -> None:
+    """A closing libelection node would keep its lease, so that one only steps down."""
     scene.start()
-    scene.a.close()
+    scene.a.programs["libelection"].write_line("down")
+    scene.a.cancel()
     scene.expect("start", ["libelection"], 2)
     assert not scene.overlaps("command") and not scene.overlaps("job")
 

@@ -5,6 +5,7 @@ import re
 import signal
 import socket
 import subprocess
+import sys
 
 import pytest
 
@@ -60,6 +61,34 @@ def test_ctrl_c_resigns_and_the_lease_expires_after_kill_9(redis, start, clock):
     second.kill()
     clock.advance(3)
     assert token(the_leader(nodes)) > second_token
+
+
+def is_running(pid: str) -> bool:
+    try:
+        return ") Z " not in pathlib.Path(f"/proc/{pid}/stat").read_text()
+    except OSError:
+        return False
+
+
+@pytest.mark.parametrize("ending", ["SIGTERM", "crash", pytest.param("ignored SIGTERM", marks=pytest.mark.thorough)])
+def test_the_child_ends_with_the_leadership(redis, start, ending):
+    """The child is not a shell, because a shell can reset its own signal mask."""
+    ignore = "signal(SIGTERM, SIG_IGN);" if ending == "ignored SIGTERM" else ""
+    script = f"import os; from signal import *; signal(SIGHUP, SIG_IGN); {ignore} print(os.getpid(), len(pthread_sigmask(SIG_BLOCK, []))); pause()"
+    parent = start("child", "a", redis.url, sys.executable, "-c", script)
+    pid, blocked_signals = parent.says(r"(\d+) (\d+)").groups()
+    assert blocked_signals == "0" and is_running(pid)
+    if ending == "crash":
+        parent.kill()
+        wait_for(lambda: not is_running(pid), "the child to exit")
+    else:
+        parent.signal(signal.SIGTERM)
+        assert parent.ended() == 0 and not is_running(pid)
+
+
+def test_the_manual_shows_how_the_example_starts_its_child():
+    code = re.search(r"static pid_t start_child.*?\n}\n", (ROOT / "examples/c/child.c").read_text(), re.S)[0]
+    assert f"```c\n{code}```\n" in (ROOT / "docs/clients/c.md").read_text()
 
 
 def test_a_wrong_setting_is_named():

@@ -202,7 +202,8 @@ struct failover {
     unsigned overloads;        /* consecutive requests that an overloaded agent has rejected */
     struct mono backoff_until; /* after those, the node neither reads nor campaigns before this time */
     struct mono pause_until;   /* the node does not campaign before this time */
-    unsigned deferred_ticks;   /* campaigns skipped so that a node with a better priority can win */
+    struct mono defer_until;   /* a vacancy is left to a preferred follower until this time; 0 if unset */
+    struct mono started_at;
     bool is_heartbeat_due;
 
     enum failover_op pending_op; /* the request in flight, or FAILOVER_NONE */
@@ -237,8 +238,12 @@ struct failover {
     struct mono candidate_since;
     /* The node does not campaign before this time, because the lease is being handed over to another node. */
     struct mono reserved_until;
-    /* Until this time, the node campaigns with the worst priority. Set by job_demote(). */
+    /* Until this time, the node campaigns with the worst priority. */
     struct mono demoted_until;
+    bool has_own_backoff; /* only job_demote() sets demoted_until, and on_start's result does not */
+    bool is_failing;      /* on_start has failed, and the work has not recovered since */
+    struct mono failing_since;
+    int64_t recovery_ms; /* while is_failing: how long a leadership must last to count as a recovery */
     /*
      * The time at which a renewal response first reported a waiting candidate with a better priority. Reset
      * to 0 by any renewal response that reports no such candidate.
@@ -262,7 +267,8 @@ struct failover {
     struct mono stopped_at;  /* when STOPPING began */
     struct mono renew_until; /* while STOPPING: keep renewing until this time */
     struct mono on_stop_deadline;
-    struct mono close_deadline; /* when a closing node stops waiting for on_start */
+    struct mono close_deadline;  /* when a closing node stops waiting for on_start */
+    bool is_step_down_requested; /* the node pauses for one term once its work has stopped */
     bool is_handing_over;
     /*
      * The time until which `successor` is assumed to be alive. After it, the node resigns instead of handing
@@ -327,15 +333,14 @@ void failover_on_heartbeat(struct failover *f, const char *name, int32_t priorit
  * leader no longer counts as alive when its successor is elected.
  */
 int64_t failover_heartbeat_timeout_us(const struct failover *f);
-/*
- * Returns true if this node is the leader or is currently willing to campaign. Its heartbeats advertise it as
- * a candidate only while this is true.
- */
+/* Returns true if this node is the leader or is currently willing to campaign. */
 bool failover_is_candidate(const struct failover *f, struct mono now);
+/* Returns true if this node's heartbeats list it as a candidate. A new process may have to wait for that. */
+bool failover_is_advertised(const struct failover *f, struct mono now);
 
 /*
- * Returns the priority to send in campaigns and heartbeats. After job_demote(), a follower sends the worst
- * priority for a while, so that it does not preempt the leader.
+ * Returns the priority to send in campaigns and heartbeats. After repeated failures or job_demote(), a
+ * follower sends the worst priority for a while, so that it does not preempt the leader.
  */
 int32_t failover_priority(const struct failover *f, struct mono now);
 /* How long the node has been a candidate without interruption. */

@@ -1,4 +1,4 @@
-/* The state changes in failover.c that requests.c triggers. Private to those two files. */
+/* Functions that the files of this directory share. */
 #pragma once
 
 #include "client/failover/failover.h"
@@ -14,7 +14,11 @@ void failover_clear_leader(struct failover *f);
 void failover_lose_lease(struct failover *f, struct mono now, const char *reason);
 void failover_begin_leading(struct failover *f, uint64_t token, struct mono now, struct wall wall);
 bool failover_has_elapsed(struct mono since, struct mono now, int64_t setting_ms, int64_t option_ms);
-const struct failover_node *failover_preferred_node(const struct failover *f, struct mono now);
+struct mono failover_quiet_until(const struct failover *f, int64_t delay_ms);
+void failover_count_failure(struct failover *f, struct mono now);
+void failover_check_recovery(struct failover *f, struct mono now);
+void failover_update_deferral(struct failover *f, bool has_leader, struct mono now);
+bool failover_defer_campaign(struct failover *f, struct mono now);
 bool failover_has_release(const struct failover *f);
 void failover_on_agent_exiting(struct failover *f, struct mono now);
 void failover_preempt(struct failover *f, const char *successor, struct mono now);

@@ -128,6 +128,7 @@ int leadership_begin(struct leadership *l, const struct run_state *run)
     config.user = l;
     enum election_error err = election_run(&l->election, &config, message, sizeof message);
     if (err == ELECTION_OK) {
+        job_declare_own_backoff(l->election);
         if (options->candidate == NULL) {
             job_declare_unique_name(l->election);
         }

@@ -1,5 +1,6 @@
 foreach path : [
   'failover/test_failover',
+  'failover/test_progress',
   'test_peers',
   'test_settings',
   'test_status',

@@ -11,6 +11,7 @@
 #include "agent_client/encode.h"
 #include "client/failover/failover.h"
 #include "core/lease.h"
+#include "core/names.h"
 #include "core/placeholders.h"
 #include "histories.h"
 
@@ -955,6 +956,98 @@ static void fail_back_delay_starts_again_for_a_second_challenger(void **state)
     }
 }
 
+/* Returns the time of the failure. */
+static struct mono lead_and_fail(struct scene *s, int64_t after_ms)
+{
+    s->now = mono_add_ms(s->now, 1000);
+    elect(s, s->f.past + 11);
+    s->now = mono_add_ms(s->now, after_ms);
+    failover_on_start_returned(&s->f, 1, s->now);
+    failover_on_stop_returned(&s->f, s->now);
+    assert_int_equal(until_question(s), FAILOVER_RESIGN);
+    answer(s, FAILOVER_OK, "", 0);
+    return s->now;
+}
+
+static void second_consecutive_failure_yields_for_10_to_100_terms(void **state)
+{
+    static const struct {
+        int64_t first_ms, idle_ms, second_ms, yields_ms;
+        bool has_own_backoff;
+    } rows[] = {
+        {0, 0, 0, 30000},       {0, 0, 0, 0, true},  {0, 59000, 0, 60000},
+        {0, 900000, 0, 300000}, {0, 0, 2999, 30000}, {0, 0, 3000, 0},
+        {5000, 0, 9999, 30000}, {5000, 0, 10000, 0}, {900000, 0, 299999, 300000},
+        {900000, 0, 300000, 0},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct scene s;
+        init(&s, ELECTION_PRIORITY, 5);
+        s.f.has_own_backoff = rows[i].has_own_backoff;
+        assert_int_equal(failover_priority(&s.f, lead_and_fail(&s, rows[i].first_ms)), 5);
+        s.now = mono_add_ms(s.now, rows[i].idle_ms);
+        struct mono until = mono_add_ms(lead_and_fail(&s, rows[i].second_ms), rows[i].yields_ms);
+        assert_true(rows[i].yields_ms == 0 ||
+                    failover_priority(&s.f, mono_add_ms(until, -1)) == PRIORITY_MAX);
+        assert_int_equal(failover_priority(&s.f, until), 5);
+    }
+}
+
+static void new_process_is_advertised_late_only_with_a_fail_back_delay(void **state)
+{
+    static const struct {
+        enum election_strategy strategy;
+        int32_t setting_ms, option_ms, quiet_ms;
+    } rows[] = {{ELECTION_PRIORITY, 0, 0, 0},
+                {ELECTION_PRIORITY, 700, 0, 700},
+                {ELECTION_PRIORITY, 8000, 0, 2500},
+                {ELECTION_PRIORITY, 0, 8000, 2500},
+                {ELECTION_RACE, 8000, 8000, 0}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct scene s;
+        begin(&s, rows[i].strategy, 1);
+        s.f.settings.fail_back_delay_ms = rows[i].setting_ms;
+        assert_int_equal(until_question(&s), FAILOVER_READ);
+        answer(&s, FAILOVER_OK, "other", 5);
+        assert_int_equal(failover_is_advertised(&s.f, s.now), rows[i].strategy == ELECTION_RACE);
+        assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
+        reply(&s, (struct failover_response){FAILOVER_LOST, "other", 5,
+                                             .options.fail_back_delay_ms = rows[i].option_ms});
+        assert_false(failover_is_advertised(&s.f, mono_add_ms(s.now, rows[i].quiet_ms - 1)));
+        assert_true(failover_is_advertised(&s.f, mono_add_ms(s.now, rows[i].quiet_ms)));
+    }
+}
+
+static void deferral_to_a_preferred_follower_is_limited(void **state)
+{
+    static const struct {
+        enum election_strategy strategy;
+        int32_t other_priority, lock_delay_ms;
+        enum failover_outcome read;
+        int32_t defers_ms;
+    } rows[] = {{ELECTION_PRIORITY, 4, 0, FAILOVER_LOST, 1150},
+                {ELECTION_PRIORITY, 4, 0, FAILOVER_UNKNOWN, 1250},
+                {ELECTION_PRIORITY, 4, 5000, FAILOVER_LOST, 6150},
+                {ELECTION_PRIORITY, 5, 0, FAILOVER_LOST, 0},
+                {ELECTION_RACE, 4, 0, FAILOVER_LOST, 0}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct scene s;
+        init(&s, rows[i].strategy, 5);
+        assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
+        reply(&s, (struct failover_response){FAILOVER_LOST, "leader", 5,
+                                             .options.lock_delay_ms = rows[i].lock_delay_ms});
+        struct mono due = mono_add_ms(s.now, rows[i].defers_ms);
+        do {
+            failover_on_heartbeat(&s.f, "other", rows[i].other_priority, 0, s.now, (struct wall){0});
+            if (until_question(&s) == FAILOVER_READ) {
+                answer(&s, rows[i].read, "", 0);
+            }
+            assert_true(mono_sub(s.now, due) <= 700 * MS);
+        } while (s.question.op != FAILOVER_CAMPAIGN);
+        assert_false(mono_before(s.now, due));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -1002,6 +1095,9 @@ int main(void)
         cmocka_unit_test(withdrawal_that_closing_cancels_is_sent_again),
         cmocka_unit_test(requests_back_off_while_the_agent_is_overloaded),
         cmocka_unit_test(fail_back_delay_starts_again_for_a_second_challenger),
+        cmocka_unit_test(second_consecutive_failure_yields_for_10_to_100_terms),
+        cmocka_unit_test(new_process_is_advertised_late_only_with_a_fail_back_delay),
+        cmocka_unit_test(deferral_to_a_preferred_follower_is_limited),
     };
     int failed = cmocka_run_group_tests_name("a new node", tests, NULL, NULL);
     for (history = histories; history < histories + n_histories; history++) {
