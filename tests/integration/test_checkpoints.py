@@ -40,6 +40,17 @@ def test_a_checkpoint_that_cannot_be_written_is_not_acknowledged(agent):
     wait_for(lambda: write(agent, "done")[0] == 200, "the store to recover")
 
 
+def test_an_idle_agent_writes_a_campaigns_metadata_once_the_journal_is_writable(agent):
+    journal = agent.directory / "db" / "leases.options"
+    journal.mkdir()
+    assert campaign(agent, "job", "a", 60000, metadata="10.0.0.1:80")[1]["elected"]
+    journal.rmdir()
+    wait_for(lambda: journal.exists() and journal.read_text().endswith("\n"), "the retry")
+    agent.kill()
+    agent.start()
+    assert agent.json("GET", "/election/job")[1]["metadata"] == "10.0.0.1:80"
+
+
 def test_a_checkpoint_that_only_a_minority_of_redis_nodes_stores_is_not_acknowledged(agents, servers):
     nodes = servers(3)
     agent = agents(**on(nodes)).start()

@@ -90,6 +90,7 @@ struct embedded_worker {
     uint64_t durable_sequence;     /* the sequence number of the last batch that was committed */
     bool down;                     /* the last batch failed, and `reason` has the cause */
     char reason[sizeof((struct error *)0)->text];
+    struct error journal_error; /* that of the last committed batch */
 
     struct loop_task flush;
     struct loop_timer expiry;

@@ -250,6 +250,7 @@ static void compact(struct journal *journal, struct str text)
         }
         journal->fd = fd;
         journal->directory_synced = false;
+        journal->ends_in_line = false;
         journal->bytes = lines.n;
         journal->compacted_bytes = lines.n;
     } else {
@@ -273,6 +274,7 @@ void journal_open(struct journal *journal, const char *directory, bool sync,
         report_failure(journal, "read");
     } else if (text.n > 0) {
         journal->bytes = text.n;
+        journal->ends_in_line = text.p[text.n - 1] != '\n';
         journal_for_each_entry(buf_str(&text), visit, arg);
         compact(journal, buf_str(&text));
     }
@@ -311,14 +313,20 @@ int journal_append(struct journal *journal, struct str lines)
     if (!open_file(journal)) {
         return report_failure(journal, "open");
     }
-    if (!write_all(journal->fd, lines) || (journal->sync && !sync_file(journal))) {
+    struct str separator = journal->ends_in_line ? STR("\n") : STR("");
+    if (!write_all(journal->fd, separator) || !write_all(journal->fd, lines) ||
+        (journal->sync && !sync_file(journal))) {
         int errnum = report_failure(journal, "write");
         /* Remove any partial line, which would corrupt the next one. */
         (void)!ftruncate(journal->fd, (off_t)journal->bytes);
         return errnum;
     }
+    if (journal->failed) {
+        log_info("store", "the options file is writable again", LOG_TEXT("file", journal->path));
+    }
     journal->failed = false;
-    journal->bytes += lines.n;
+    journal->ends_in_line = false;
+    journal->bytes += separator.n + lines.n;
     if (journal->bytes > COMPACT_BYTES && journal->bytes > 2 * journal->compacted_bytes) {
         struct buf text = BUF_EMPTY;
         if (read_file(journal, &text)) {

@@ -70,6 +70,7 @@ struct journal {
     size_t compacted_bytes; /* the file's size after the last compaction */
     bool sync;              /* sync each append to disk */
     bool directory_synced;  /* the file's directory entry is on disk */
+    bool ends_in_line;      /* a crash left a partial line, and there was no space to compact the file */
     bool failed;            /* the last operation failed, and that was logged */
 };
 

@@ -277,16 +277,27 @@ static void batch_failed(struct embedded_worker *worker, struct write_batch *bat
     worker->filling = batch;
     batch_for_each_grant(later, roll_back_grant, worker);
     batch_prepend(batch, later);
-    batch_make_checkpoints_optional(batch);
     reject_all(worker, waiting, str_of(worker->reason));
     reject_all(worker, waiting_later, str_of(worker->reason));
     loop_timer_start(worker->loop, &worker->retry, mono_add_ms(loop_now(worker->loop), EMBEDDED_RETRY_MS));
+}
+
+/* Returns true if the request's only effect is a journal entry, and the journal cannot be written. */
+static bool lacks_journal(const struct embedded_worker *worker, const struct election_request *request)
+{
+    return worker->journal_error.code != EA_OK &&
+           (request->op == OP_SET_OPTIONS || request->op == OP_SET_CHECKPOINT);
 }
 
 static void batch_written(struct embedded_worker *worker, struct write_batch *batch)
 {
     struct election_request *waiting = take_waiting(batch);
     worker->durable_sequence = batch->sequence;
+    worker->journal_error = batch->journal_error;
+    if (worker->journal_error.code != EA_OK) {
+        loop_timer_start(worker->loop, &worker->retry,
+                         mono_add_ms(loop_now(worker->loop), EMBEDDED_RETRY_MS));
+    }
     batch_clear(batch);
     lease_table_freeze(worker->table, NULL);
     if (worker->down) {
@@ -296,6 +307,9 @@ static void batch_written(struct embedded_worker *worker, struct write_batch *ba
     while (waiting != NULL) {
         struct election_request *request = waiting;
         waiting = request->next;
+        if (lacks_journal(worker, request)) {
+            embedded_reject(request, str_of(worker->journal_error.text));
+        }
         worker_complete(worker, request);
     }
 }
@@ -377,6 +391,10 @@ static bool admit(struct embedded_worker *worker, struct election_request *reque
         embedded_reject(request,
                         STR("the host restarted and may have lost recent writes; campaigns and renewals "
                             "are rejected until earlier leases expire"));
+        return false;
+    }
+    if (lacks_journal(worker, request)) {
+        embedded_reject(request, str_of(worker->journal_error.text));
         return false;
     }
     return true;

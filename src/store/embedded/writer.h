@@ -35,7 +35,8 @@ struct write_batch {
     unsigned worker_index;
     /* Requests that wait for this batch. Only the worker accesses this list. */
     QUEUE(struct election_request) waiting;
-    struct error outcome; /* the result of the commit, set by the writer */
+    struct error outcome;       /* the result of the commit, set by the writer */
+    struct error journal_error; /* set if the commit succeeded, but journal entries remain unwritten */
 };
 
 /* Initializes an empty batch. `deliver` is called on `loop` when the writer returns it. */
@@ -55,13 +56,6 @@ void batch_put_lease(struct write_batch *batch, const struct stored_lease *recor
 void batch_delete_lease(struct write_batch *batch, struct str kind, struct str election);
 
 void batch_add_journal_entry(struct write_batch *batch, const struct journal_entry *entry);
-
-/*
- * Lets the batch succeed even if its checkpoints cannot be written. Call this function before retrying a
- * failed batch. The requests that set those checkpoints have already been rejected, so no client depends on
- * them.
- */
-void batch_make_checkpoints_optional(struct write_batch *batch);
 
 /* Moves the changes of `earlier` to the front of `batch`, and leaves `earlier` empty. */
 void batch_prepend(struct write_batch *batch, struct write_batch *earlier);

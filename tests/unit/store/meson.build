@@ -4,6 +4,7 @@ foreach path : [
   'embedded/test_database',
   'embedded/test_embedded',
   'embedded/test_journal',
+  'embedded/test_journal_failure',
   'embedded/test_last_token',
   'embedded/test_record',
   'embedded/test_syncer',

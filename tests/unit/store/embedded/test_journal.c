@@ -112,6 +112,22 @@ static void damaged_lines_are_left_out(void **state)
     assert_string_equal(open_again(shelf), "default/a 1 0 the leader; default/d 4 0 the leader; ");
 }
 
+static void a_partial_line_does_not_damage_the_next_if_compaction_fails(void **state)
+{
+    struct shelf *shelf = *state;
+    char new_file[sizeof shelf->file + 8];
+    (void)snprintf(new_file, sizeof new_file, "%s.new", shelf->file);
+    (void)open_again(shelf);
+    add(shelf, "a", 1, 0);
+    assert_int_equal(truncate(shelf->file, size_of(shelf) - 3), 0);
+    assert_int_equal(mkdir(new_file, 0700), 0);
+    assert_string_equal(open_again(shelf), "");
+    assert_int_equal(rmdir(new_file), 0);
+    add(shelf, "b", 2, 0);
+    add(shelf, "c", 3, 0);
+    assert_string_equal(open_again(shelf), "default/b 2 0 the leader; default/c 3 0 the leader; ");
+}
+
 static void it_does_not_grow_without_end(void **state)
 {
     struct shelf *shelf = *state;
@@ -130,6 +146,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         HOLDS(the_last_word_of_each_election_counts),
         HOLDS(damaged_lines_are_left_out),
+        HOLDS(a_partial_line_does_not_damage_the_next_if_compaction_fails),
         HOLDS(it_does_not_grow_without_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
