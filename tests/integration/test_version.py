@@ -47,8 +47,8 @@ def git(*arguments):
 
 @pytest.fixture(scope="module")
 def files():
-    """The tracked text files by path, without npm's files, which list the versions of other packages."""
-    names = git("grep", "-Ilz", "", "--", ":!*package.json", ":!*package-lock.json").split("\0")[:-1]
+    """The tracked text files by path, without npm's and pip's files, which list the versions of other packages."""
+    names = git("grep", "-Ilz", "", "--", ":!*package.json", ":!*package-lock.json", ":!tests/*requirements.txt").split("\0")[:-1]
     assert len(names) > 500
     return {name: (ROOT / name).read_text(errors="replace") for name in names}
 
