@@ -188,7 +188,7 @@ static int report_failure(struct journal *journal, const char *action)
     if (!journal->failed) {
         log_warning("store",
                     "cannot access the options file; election options, metadata and checkpoints may be lost "
-                    "at the next restart",
+                    "at the next restart, and changes of them may be rejected",
                     LOG_TEXT("file", journal->path), LOG_TEXT("doing", action),
                     LOG_TEXT("why", strerror_r(errnum, message, sizeof message)));
     }

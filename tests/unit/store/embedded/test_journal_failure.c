@@ -9,6 +9,7 @@
 
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -116,7 +117,9 @@ static void unwritten_entries_are_limited(void **state)
     assert_true(granted > 100 && granted < 10000);
     assert_non_null(strstr(rig.reason, "leases.options"));
     block_journal(&rig, false);
+    time_t deadline = time(NULL) + 120; /* the writer thread runs in real time */
     while (submit(&rig, OP_SET_OPTIONS, "", 5000) != EA_OK) {
+        assert_true(time(NULL) < deadline);
         rig_advance_ms(&rig, EMBEDDED_RETRY_MS);
     }
     rig_fini(&rig);
