@@ -31,7 +31,7 @@ subdir('commands')
 foreach name, symbols : {
   'attempt': ['clock_system'],
   'health': ['kill'],
-  'leadership': ['election_run', 'job_declare_finite_work'],
+  'leadership': ['election_run', 'job_declare_finite_work', 'job_declare_own_backoff'],
   'supervisor': ['election_context_left_ms', 'election_hand_over'],
   'wait': ['clock_system'],
 }

@@ -13,8 +13,9 @@
 #include "electctl/run/leadership.h"
 
 static struct election_config started;
+static size_t backoff_declarations;
 
-/* The linker substitutes the next two definitions. */
+/* The linker substitutes the next three definitions. */
 __typeof__(election_run) record_config __asm__("__wrap_election_run");
 enum election_error record_config(struct election **out, const struct election_config *config, char *message,
                                   size_t bytes)
@@ -25,6 +26,12 @@ enum election_error record_config(struct election **out, const struct election_c
 
 void ignore_declaration(struct election *election) __asm__("__wrap_job_declare_finite_work");
 void ignore_declaration(struct election *election) {}
+
+void count_declaration(struct election *election) __asm__("__wrap_job_declare_own_backoff");
+void count_declaration(struct election *election)
+{
+    backoff_declarations++;
+}
 
 static void preemption_requires_a_priority_a_long_wait_and_continuous_work(void **state)
 {
@@ -50,6 +57,7 @@ static void preemption_requires_a_priority_a_long_wait_and_continuous_work(void 
         struct leadership leadership;
         assert_int_equal(leadership_begin(&leadership, &run), 0);
         (void)close(leadership.wakeup_fd);
+        assert_int_equal(backoff_declarations, i + 1);
         if (started.strategy != rows[i].strategy || started.node_priority != rows[i].node_priority) {
             fail_msg("row %zu: strategy %d, priority %d", i, (int)started.strategy, started.node_priority);
         }
