@@ -106,3 +106,15 @@ def test_the_ipv4_wildcard_address_serves_every_family_of_the_host(sidecar):  # 
     for host in ["127.0.0.1", "::1"] if has_ipv6() else ["127.0.0.1"]:
         for port in elector.ports.values():
             socket.create_connection((host, port), timeout=10).close()
+
+
+@pytest.mark.thorough
+def test_without_update_an_owner_that_appeared_stalled_leads_again(kube, sidecar, clock):  # noqa: F811
+    first = sidecar("first", HEALTHY)
+    wait_for(first.leads, "the first pod to lead")
+    second = sidecar("second", HEALTHY)
+    set_state(kube, "first", app="ContainerCreating")
+    clock.wait_for(lambda: "the leader's pod cannot start" in second.output, "the attempted takeover", 120, step=2)
+    set_state(kube, "first", **HEALTHY)
+    clock.wait_for(lambda: first.leader == second.leader == "first", "both to report the leader", step=2)
+    assert second.metric("elector_elections_won") == 0
