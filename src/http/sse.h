@@ -14,8 +14,8 @@
 #include "http/exchange.h"
 
 /*
- * How long a stream may carry only keepalives. Spring WebFlux buffers them until an empty line, and fails when its
- * buffer is full, by default after 46 days.
+ * How often an idle stream repeats its state. Spring WebFlux buffers keepalives until an empty line, and fails when
+ * its buffer is full, by default after 46 days.
  */
 #define SSE_IDLE_MAX_US INT64_C(86400000000)
 

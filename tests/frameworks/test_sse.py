@@ -90,11 +90,11 @@ def test_subscribers_outlast_more_keepalives_than_fit_into_their_buffer(bare_rig
                    bare_rig.spawn("python", "-c", SSECLIENT, url, **pypi.variables())]
     for subscriber in subscribers:
         prints(subscriber, "event")
-    days = 16
-    for _ in range(days * 24 + 12):
-        clock.jump(3600)  # Each jump causes one keepalive.
+    periods, days_per_period = 16, 1 if server == "sidecar" else 40
+    for _ in range(periods * 24 + 12):
+        clock.jump(3600 * days_per_period)  # Each jump causes one keepalive.
     if server == "agent":
         assert bare_rig.agent.json("POST", "/election/job", {"candidate": "a", "term": 600000})[1]["elected"]
-    expected = 1 + days if server == "sidecar" else 2
+    expected = 1 + periods if server == "sidecar" else 2
     for subscriber in subscribers:
         subscriber.wait_for(lambda s=subscriber: len(lines(s, "event")) == expected, f"{expected} events")

@@ -1,5 +1,7 @@
 """Observers: what they are told over gRPC and as server-sent events, on every store, whichever agent decided."""
 import contextlib
+import itertools
+import urllib.request
 
 import grpc
 import pytest
@@ -92,3 +94,13 @@ def test_over_grpc(agent):
 def test_head_tells_the_type_and_ends(agent):
     status, headers, body = agent.http("HEAD", "/election/default/job/events")
     assert (status, headers["content-type"], body) == (200, "text/event-stream", "")
+
+
+@pytest.mark.parametrize(("days", "empty_lines"), [(39, 1), (45, 2)])
+def test_an_idle_stream_gets_an_empty_line_only_after_40_days(agent, clock, days, empty_lines):
+    """httpx-sse reports that line as an event without data, but Spring WebFlux needs one within 45 days."""
+    with urllib.request.urlopen(agent.url + "/election/default/job/events", timeout=30) as stream:
+        clock.advance(days * 86400, step=3 * 86400)
+        campaign(agent, "job", "a")
+        lines = list(itertools.takewhile(lambda line: line != b"event: elected\n", stream))
+    assert sum(line.isspace() for line in lines) == empty_lines, "the first one ends the snapshot"

@@ -11,6 +11,12 @@
 #define KEEPALIVE_MS 15000
 
 /*
+ * How long a stream may carry only keepalives: 40 days, just below the limit of Spring WebFlux. Separators must
+ * be rare, because some clients, such as Python's httpx-sse, report one as an event without data.
+ */
+#define IDLE_MAX_US (40 * INT64_C(86400000000))
+
+/*
  * How long the response to an HTTP/1.1 POST is delayed. Proxies written in Go cut off a response that begins
  * while they are still reading the request body (https://go.dev/issue/40747). The delay is safe, because a
  * Hold client must allow for network latency anyway.
@@ -56,7 +62,7 @@ static void on_keepalive(struct loop *loop, struct loop_timer *timer)
     struct sse_call *events = CONTAINER_OF(timer, struct sse_call, keepalive);
     if (!events->has_started) {
         start_response(events);
-    } else if (mono_sub(loop_now(loop), events->idle_since) < SSE_IDLE_MAX_US) {
+    } else if (mono_sub(loop_now(loop), events->idle_since) < IDLE_MAX_US) {
         (void)sse_send_keepalive(events->call->ex);
     } else {
         /* These events report changes, so none can be repeated. */
