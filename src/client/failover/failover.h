@@ -203,6 +203,7 @@ struct failover {
     struct mono backoff_until; /* after those, the node neither reads nor campaigns before this time */
     struct mono pause_until;   /* the node does not campaign before this time */
     struct mono defer_until;   /* a vacancy is left to a preferred follower until this time; 0 if unset */
+    bool won_after_deferral;   /* no preferred follower took the vacancy that this leadership filled */
     struct mono started_at;
     bool is_heartbeat_due;
 

@@ -342,6 +342,24 @@ static void follower_that_cannot_win_does_not_block_a_vacancy(void **state)
     }
 }
 
+static void follower_that_has_just_crashed_is_not_handed_the_lease(void **state)
+{
+    for (unsigned run = 0; begin(run, 1); run++) {
+        for (int32_t i = 0; i < 3; i++) {
+            launch(i, healthy);
+        }
+        run_for(5000);
+        nodes[1].is_running = false;
+        failover_close(&nodes[0].f, now);
+        run_for(2100 + WARM_UP_MS);
+        assert_int_equal(nodes[2].starts, 1);
+        assert_true(nodes[2].useful_ms > 0);
+        launch(1, healthy);
+        run_for(TERM_MS);
+        assert_ptr_equal(store.leader, names[1]);
+    }
+}
+
 static void closing_node_keeps_the_lease_until_its_work_has_stopped(void **state)
 {
     for (unsigned run = 0; begin(run, 2); run++) {
@@ -366,6 +384,7 @@ int main(void)
         cmocka_unit_test(crash_loop_does_not_pass_the_fail_back_delay),
         cmocka_unit_test(vacancy_goes_to_the_best_follower),
         cmocka_unit_test(follower_that_cannot_win_does_not_block_a_vacancy),
+        cmocka_unit_test(follower_that_has_just_crashed_is_not_handed_the_lease),
         cmocka_unit_test(closing_node_keeps_the_lease_until_its_work_has_stopped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
