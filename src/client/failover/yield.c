@@ -64,7 +64,7 @@ void failover_count_failure(struct failover *f, struct mono now)
 
 /*
  * The leader knows nodes only by name, so it would count a crashed process's time toward the fail-back delay
- * of its replacement. A new process therefore challenges nobody until its predecessor's last heartbeat has
+ * of its replacement. A new process therefore preempts no leader until its predecessor's last heartbeat has
  * timed out, or until it has waited for the whole delay itself. This works with leaders of every release.
  */
 struct mono failover_quiet_until(const struct failover *f, int64_t delay_ms)
