@@ -135,9 +135,16 @@ static bool is_public_parameter(struct str name, struct str value)
     return str_eq(name, STR("db")) && is_number(value);
 }
 
+static bool is_password_parameter(struct str name)
+{
+    struct str suffix = STR("password");
+    return name.n >= suffix.n && str_eq_nocase(str_from(name.p + name.n - suffix.n, suffix.n), suffix);
+}
+
 static void add_query(struct buf *out, struct str query)
 {
     const char *separator = "?";
+    bool follows_password = false;
     for (struct str part; str_split(&query, '&', &part); separator = "&") {
         struct str name = str_from(part.p, length_until(part, "="));
         buf_add_str(out, str_of(separator));
@@ -146,12 +153,17 @@ static void add_query(struct buf *out, struct str query)
             continue;
         }
         struct str value = str_from(part.p + name.n + 1, part.n - name.n - 1);
-        buf_add(out, name.p, name.n + 1);
         if (str_eq(name, STR("addr"))) {
+            buf_add(out, name.p, name.n + 1);
             add_address(out, value);
+        } else if (is_public_parameter(name, value) || str_eq(value, STR(SECRET_MASK))) {
+            buf_add_str(out, part); /* secret_is_masked() needs a masked parameter to stay unchanged */
         } else {
-            add_or_mask(out, is_public_parameter(name, value), value);
+            /* After a password with an unescaped &, the name would be a part of that password. */
+            buf_add(out, name.p, follows_password ? 0 : name.n + 1);
+            buf_add_str(out, STR(SECRET_MASK));
         }
+        follows_password = follows_password || is_password_parameter(name);
     }
 }
 

@@ -36,6 +36,10 @@ static void a_wrong_url_shows_no_password_either(void **state)
     check_shown("redis://:se/cr#et@host", "redis://:***@host");
     check_shown("redis://host?password=secret", "redis://host?password=***");
     check_shown("redis://host?password=sec@ret", "redis://***");
+    check_shown("redis://host?password=s&ec=r&e=t", "redis://host?password=***&***&***");
+    check_shown("redis://host?sentinelPassword=s&ecre=t", "redis://host?sentinelPassword=***&***");
+    check_shown("postgres://host?user=u&password=s&ecre=t&sslmode=require",
+                "postgres://host?user=***&password=***&***&sslmode=require");
     check_shown("redis://host?secret", "redis://host?***");
     check_shown("redis://host/secret", "redis://host/***");
     check_shown("redis://host#secret", "redis://host#***");
@@ -51,6 +55,8 @@ static void a_masked_url_is_known(void **state)
     assert_true(secret_is_masked(STR("redis://:***@host")));
     assert_true(secret_is_masked(STR("redis://u:********@host/1")));
     assert_true(secret_is_masked(STR("redis://host?password=***")));
+    assert_true(secret_is_masked(STR("redis://host?password=***&***")));
+    assert_true(secret_is_masked(STR("redis://host?password=***&username=***")));
     assert_false(secret_is_masked(STR("redis://:a***@host")));
     assert_false(secret_is_masked(STR("redis://host")));
     assert_false(secret_is_masked(STR("")));
