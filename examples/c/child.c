@@ -41,15 +41,32 @@ static void stop_child(pid_t child)
     waitpid(child, NULL, 0);
 }
 
-static int lead(void *command, struct election_context *context)
+static void report_exit(const char *name, int status)
 {
+    if (WIFSIGNALED(status)) {
+        (void)fprintf(stderr, "%s was terminated by signal %d\n", name, WTERMSIG(status));
+    } else {
+        const char *cause = WEXITSTATUS(status) == 127 ? ": not found or not executable" : "";
+        (void)fprintf(stderr, "%s exited with status %d%s\n", name, WEXITSTATUS(status), cause);
+    }
+}
+
+static int lead(void *user, struct election_context *context)
+{
+    char **command = (char **)user;
+    int status = 0;
     pid_t child = start_child(command);
-    while (child > 0 && waitpid(child, NULL, WNOHANG) == 0) {
+    if (child < 0) {
+        perror("fork");
+        return 1;
+    }
+    while (waitpid(child, &status, WNOHANG) == 0) {
         if (election_context_wait(context, 100) != ELECTION_TIMEOUT) {
             stop_child(child);
             return 0;
         }
     }
+    report_exit(command[0], status);
     return 1; /* the child is not running, so let another node lead */
 }
 

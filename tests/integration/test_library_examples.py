@@ -86,6 +86,15 @@ def test_the_child_ends_with_the_leadership(redis, start, ending):
         assert parent.ended() == 0 and not is_running(pid)
 
 
+@pytest.mark.parametrize("command, message", [
+    (["no-such-command"], "no-such-command exited with status 127: not found or not executable"),
+    (["sh", "-c", "exit 3"], "sh exited with status 3"),
+    (["sh", "-c", "kill -KILL $$"], "sh was terminated by signal 9"),
+])
+def test_the_childs_exit_is_reported(redis, start, command, message):
+    start("child", "a", redis.url, *command).says(message)
+
+
 def test_the_manual_shows_how_the_example_starts_its_child():
     code = re.search(r"static pid_t start_child.*?\n}\n", (ROOT / "examples/c/child.c").read_text(), re.S)[0]
     assert f"```c\n{code}```\n" in (ROOT / "docs/clients/c.md").read_text()
