@@ -51,6 +51,9 @@ def election(request, clock):
         server = Postgres().__enter__().start()
         request.addfinalizer(lambda: server.__exit__(None, None, None))
         made = Election("", {"store": server.url()}, lambda: signal_all(server, signal.SIGSTOP), lambda: signal_all(server, signal.SIGCONT))
+    elif request.param == "proxy":
+        server = request.getfixturevalue("redis")
+        made = Election(*request.getfixturevalue("proxied_agents"), server.pause, server.go_on)
     else:
         server = request.getfixturevalue("agent" if request.param == "agent" else "redis")
         options = {"default": {}, "program's loop": {"loop": 1}, "priority": {"priority": 5}, "agent": {"by": "agent"}}[request.param]

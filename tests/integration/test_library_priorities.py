@@ -2,15 +2,53 @@
 
 tests/unit/client/failover/test_progress.c simulates the same scenarios in `make test`.
 """
+import hashlib
 import pathlib
+import socket
 
 import pytest
 
+from harness import certificates
+from harness.agent import free_port, wait_for
 from harness.clock import Clock
 from harness.election_fixtures import TTL
+from harness.program import Program
 from test_library_options import TTL_S, Election, election, gate  # noqa: F401
 
-pytestmark = [pytest.mark.thorough, pytest.mark.parametrize("election", ["default", "agent", "postgres"], indirect=True)]
+pytestmark = [pytest.mark.thorough, pytest.mark.parametrize("election", ["default", "agent", "postgres", "proxy"], indirect=True)]
+
+NGINX = """
+daemon off; master_process off; pid nginx.pid; error_log stderr;
+events {{ worker_connections 100; }}
+http {{
+    access_log off;
+    client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
+    upstream agents {{ server 127.0.0.1:{ports[0]}; server 127.0.0.1:{ports[1]}; }}
+    server {{
+        listen 127.0.0.1:{port} ssl; ssl_certificate {pki}/server.crt; ssl_certificate_key {pki}/server.key;
+        location / {{ proxy_pass http://agents; }}
+    }}
+}}
+"""
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@pytest.fixture
+def proxied_agents(agents, redis, tmp_path):
+    """The URL and node options for two agents that require a token. nginx terminates TLS and alternates between them."""
+    rules = tmp_path / "tokens"
+    rules.write_text(f"{hashlib.sha256(b's3cret').hexdigest()} candidate *\n")
+    ports = [agents(name, DRIVER="redis", REDIS_URLS=redis.url, AUTH_TOKENS_FILE=rules).start().http_port for name in ("first", "second")]
+    pki, port = certificates.make(tmp_path, "IP:127.0.0.1"), free_port()
+    (tmp_path / "nginx.conf").write_text(NGINX.format(ports=ports, port=port, pki=pki))
+    nginx = Program().run("nginx", "-p", tmp_path, "-c", "nginx.conf")
+    wait_for(lambda: is_listening(port), "nginx")
+    yield f"https://127.0.0.1:{port}", {"by": "agent", "ca": pki / "ca.crt", "token": "s3cret"}
+    nginx.stop()
 
 
 def test_a_failing_primary_yields_to_its_standby(election: Election, clock: Clock) -> None:
