@@ -137,8 +137,14 @@ static bool is_public_parameter(struct str name, struct str value)
 
 static bool is_password_parameter(struct str name)
 {
-    struct str suffix = STR("password");
-    return name.n >= suffix.n && str_eq_nocase(str_from(name.p + name.n - suffix.n, suffix.n), suffix);
+    static const struct str suffixes[] = {STR_INIT("password"), STR_INIT("pwd"), STR_INIT("secret")};
+    for (size_t i = 0; i < ARRAY_LENGTH(suffixes); i++) {
+        size_t n = suffixes[i].n;
+        if (name.n >= n && str_eq_nocase(str_from(name.p + name.n - n, n), suffixes[i])) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void add_query(struct buf *out, struct str query)
@@ -169,9 +175,12 @@ static void add_query(struct buf *out, struct str query)
 
 void secret_add_url(struct buf *out, struct str url)
 {
+    if (url.p == NULL) {
+        return;
+    }
     struct str scheme = scheme_of(url);
     struct str rest = str_from(url.p + scheme.n, url.n - scheme.n);
-    const char *at = rest.p != NULL ? memrchr(rest.p, '@', rest.n) : NULL;
+    const char *at = memrchr(rest.p, '@', rest.n);
     enum postgres_form form = postgres_url_form(url, NULL);
     if (form == POSTGRES_FORM_KEYWORDS) {
         buf_add_str(out, STR(SECRET_MASK));

@@ -40,6 +40,8 @@ static void a_wrong_url_shows_no_password_either(void **state)
     check_shown("redis://host?sentinelPassword=s&ecre=t", "redis://host?sentinelPassword=***&***");
     check_shown("postgres://host?user=u&password=s&ecre=t&sslmode=require",
                 "postgres://host?user=***&password=***&***&sslmode=require");
+    check_shown("postgres://host?pwd=s&ecre=t", "postgres://host?pwd=***&***");
+    check_shown("postgres://host?oauth_client_secret=a&b=c", "postgres://host?oauth_client_secret=***&***");
     check_shown("redis://host?secret", "redis://host?***");
     check_shown("redis://host/secret", "redis://host/***");
     check_shown("redis://host#secret", "redis://host#***");
