@@ -46,8 +46,8 @@ static void report_exit(const char *name, int status)
     if (WIFSIGNALED(status)) {
         (void)fprintf(stderr, "%s was terminated by signal %d\n", name, WTERMSIG(status));
     } else {
-        const char *cause = WEXITSTATUS(status) == 127 ? ": not found or not executable" : "";
-        (void)fprintf(stderr, "%s exited with status %d%s\n", name, WEXITSTATUS(status), cause);
+        const char *hint = WEXITSTATUS(status) == 127 ? "; check that it exists and is executable" : "";
+        (void)fprintf(stderr, "%s exited with status %d%s\n", name, WEXITSTATUS(status), hint);
     }
 }
 
@@ -81,6 +81,7 @@ int main(int argc, char **argv)
         (void)fprintf(stderr, "usage: %s NAME STORE_URL COMMAND [ARGUMENT...]\n", argv[0]);
         return 2;
     }
+    (void)signal(SIGCHLD, SIG_DFL); /* an inherited SIG_IGN would discard the child's exit status */
     sigemptyset(&signals);
     sigaddset(&signals, SIGINT);
     sigaddset(&signals, SIGTERM);

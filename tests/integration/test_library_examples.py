@@ -87,7 +87,7 @@ def test_the_child_ends_with_the_leadership(redis, start, ending):
 
 
 @pytest.mark.parametrize("command, message", [
-    (["no-such-command"], "no-such-command exited with status 127: not found or not executable"),
+    (["no-such-command"], "no-such-command exited with status 127; check that it exists and is executable"),
     (["sh", "-c", "exit 3"], "sh exited with status 3"),
     (["sh", "-c", "kill -KILL $$"], "sh was terminated by signal 9"),
 ])
