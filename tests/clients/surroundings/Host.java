@@ -15,11 +15,13 @@ import java.util.logging.Logger;
 
 /** A service whose logger, resolver and runtime can fail. See test_client_surroundings.py. */
 public class Host {
-  // These lines are printed while the heap is full.
+  // These lines are printed while the heap is full. Each starts with a newline, because the JVM
+  // reports an uncaught error in several writes to the same pipe.
   static final FileOutputStream OUT = new FileOutputStream(FileDescriptor.out);
-  static final byte[] OK = "ok\n".getBytes();
-  static final byte[] CANCELED = "canceled\n".getBytes();
-  static final byte[] ON_STOP = "on_stop\n".getBytes();
+  static final byte[] OK = "\nok\n".getBytes();
+  static final byte[] STARTED = "\nstarted\n".getBytes();
+  static final byte[] CANCELED = "\ncanceled\n".getBytes();
+  static final byte[] ON_STOP = "\non_stop\n".getBytes();
   static final Logger LOGGER = Logger.getLogger("electionagent.client");
 
   // Root is exempt from the limit on threads, so this fails in their constructor instead.
@@ -55,7 +57,7 @@ public class Host {
   }
 
   static void work(Lease lease) throws IOException {
-    System.out.println("started");
+    OUT.write(STARTED);
     while (!Thread.interrupted()) {
       LockSupport.park();
     }
