@@ -16,7 +16,7 @@ fault, getaddrinfo = "", socket.getaddrinfo
 
 
 def emit(line: str) -> None:
-    os.write(1, f"{line}\n".encode())
+    os.write(1, f"\n{line}\n".encode())  # a traceback on the same pipe may be in the middle of a line
 
 
 def log(record: logging.LogRecord) -> bool:
