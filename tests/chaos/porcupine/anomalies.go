@@ -17,6 +17,7 @@ var anomalies = map[string][]anomaly{
 	"redis-quorum": {
 		{"repeated resignation", repeatedResignation},
 		{"early rejection", earlyRejection(call.endsLease)},
+		{"unconfirmed resignation", unconfirmedResignation},
 		{"late checkpoint", lateCheckpoint},
 		{"replaced token", replacedToken},
 		{"provisional grant", provisionalGrant},
@@ -98,6 +99,18 @@ func replacedToken(c call, others history) history {
 // repeatedResignation: a resignation succeeds if it finds the lease on any node, including one that the call that ended it has missed.
 func repeatedResignation(c call, others history) history {
 	c.repeated = c.method == resign && slices.Contains(targets(c, others, call.endsLease), c.lease) && c.outcome == succeeded
+	return history{c}
+}
+
+// unconfirmedResignation: a lease is on a bare majority, and a resignation removes it from one node. A campaign then wins and repairs the
+// other nodes, which reject the resignation before the first node has replied.
+func unconfirmedResignation(c call, others history) history {
+	mayElectSuccessor := func(o call) bool {
+		return o.method == campaign && o.overlaps(c) && (o.outcome == unknown || o.acknowledgesEnd(c.lease))
+	}
+	if c.method == resign && c.outcome == rejected && others.has(mayElectSuccessor) {
+		return history{c, {method: resign, lease: c.lease, outcome: unknown, sent: c.sent}}
+	}
 	return history{c}
 }
 

@@ -81,6 +81,15 @@ func TestModels(t *testing.T) {
 		{"second resignation ends the successor", elected + "handover a/5 b ok b/6; resign a/5 ok; get no", none, ""},
 		{"resignation of another lease", elected + "resign b/4 ok", none, ""},
 
+		{"successor during a rejected resignation", elected + "resign a/5 no & campaign b ok b/6", quorum, "unconfirmed resignation"},
+		{"unknown successor during a rejected resignation", elected + "resign a/5 no & campaign b ?; get ok b/6", quorum, "unconfirmed resignation"},
+		{"successor before a rejected resignation", elected + "campaign b ok b/6; resign a/5 no", none, ""},
+		{"successor after a rejected resignation", elected + "resign a/5 no; campaign b ok b/6", none, ""},
+		{"successor during a resignation of another lease", elected + "resign a/4 no & campaign b ok b/6", none, ""},
+		{"lost campaign during a rejected resignation", elected + "resign a/5 no & campaign b no a/5", none, ""},
+		{"repeated campaign during a rejected resignation", elected + "resign a/5 no & campaign a ok a/5", none, ""},
+		{"lease continues after a rejected resignation", elected + "resign a/5 no & campaign b ?; get ok a/5", none, ""},
+
 		{"no leader during a handover", elected + "handover a/5 b ok b/6 & get no", quorum, "early rejection"},
 		{"no leader before a handover", elected + "get no; handover a/5 b ok b/6", none, ""},
 		{"no leader after a handover", elected + "handover a/5 b ok b/6; get no", none, ""},
