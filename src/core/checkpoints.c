@@ -16,6 +16,9 @@ struct checkpoint_entry {
     struct tree_node order;
     struct list age;
     struct wall written;
+    /* Until checkpoints_settle() or a read, the request that wrote this entry and the entry that it replaced. */
+    const struct election_request *writer;
+    struct checkpoint_entry *replaced;
     struct str text;
     char bytes[];
 };
@@ -48,12 +51,25 @@ static int compare_name(const void *name, const struct tree_node *node)
                              (struct election_name){key->kind, key->election});
 }
 
-static void drop(struct checkpoints *table, struct checkpoint_entry *entry)
+static void make_final(struct checkpoint_entry *entry)
+{
+    mem_free(entry->replaced);
+    entry->replaced = NULL;
+    entry->writer = NULL;
+}
+
+static void unlink_entry(struct checkpoints *table, struct checkpoint_entry *entry)
 {
     const struct election_name name = {entry->key.kind, entry->key.election};
     tree_remove(&table->ordered, &entry->order, &name, compare_name);
     election_map_remove(&table->by_name, &entry->key);
     list_remove(&entry->age);
+    make_final(entry);
+}
+
+static void drop(struct checkpoints *table, struct checkpoint_entry *entry)
+{
+    unlink_entry(table, entry);
     mem_free(entry);
 }
 
@@ -75,6 +91,18 @@ void checkpoints_fini(struct checkpoints *table)
     election_map_fini(&table->by_name);
 }
 
+static struct checkpoint_entry *add(struct checkpoints *table, struct str kind, struct str election,
+                                    struct str text, struct wall now)
+{
+    struct checkpoint_entry *entry =
+        election_map_add(&table->by_name, sizeof *entry + text.n, kind, election);
+    entry->written = now;
+    entry->text = str_from(memcpy(entry->bytes, text.p, text.n), text.n);
+    tree_insert(&table->ordered, &entry->order, &(struct election_name){kind, election}, compare_name);
+    list_insert(&table->by_age[is_job_record(entry->text)], &entry->age);
+    return entry;
+}
+
 void checkpoints_put(struct checkpoints *table, struct str kind, struct str election, struct str text,
                      struct wall now)
 {
@@ -82,11 +110,7 @@ void checkpoints_put(struct checkpoints *table, struct str kind, struct str elec
     if (entry != NULL) {
         drop(table, entry);
     }
-    entry = election_map_add(&table->by_name, sizeof *entry + text.n, kind, election);
-    entry->written = now;
-    entry->text = str_from(memcpy(entry->bytes, text.p, text.n), text.n);
-    tree_insert(&table->ordered, &entry->order, &(struct election_name){kind, election}, compare_name);
-    list_insert(&table->by_age[is_job_record(entry->text)], &entry->age);
+    (void)add(table, kind, election, text, now);
 }
 
 static void expire_list(struct checkpoints *table, struct list *by_age, struct wall now,
@@ -113,24 +137,53 @@ void checkpoints_expire(struct checkpoints *table, struct wall now,
 
 enum err checkpoints_set(struct checkpoints *table, struct election_request *request, struct wall now)
 {
-    if (election_map_size(&table->by_name) >= CHECKPOINTS_MAX &&
-        election_map_find(&table->by_name, request->kind, request->election) == NULL) {
+    struct checkpoint_entry *replaced = election_map_find(&table->by_name, request->kind, request->election);
+    if (election_map_size(&table->by_name) >= CHECKPOINTS_MAX && replaced == NULL) {
         request->reason =
             STR("too many checkpoints: the limit is 100000 elections; a checkpoint expires after 35 days, "
                 "and a job record after 400");
         return EA_FULL;
     }
-    checkpoints_put(table, request->kind, request->election, request->checkpoint, now);
+    if (replaced != NULL) {
+        unlink_entry(table, replaced);
+    }
+    struct checkpoint_entry *entry = add(table, request->kind, request->election, request->checkpoint, now);
+    entry->writer = request;
+    entry->replaced = replaced;
     return EA_OK;
+}
+
+bool checkpoints_settle(struct checkpoints *table, const struct election_request *request, struct str *text,
+                        struct wall *written)
+{
+    struct checkpoint_entry *entry = election_map_find(&table->by_name, request->kind, request->election);
+    if (entry == NULL || entry->writer != request) {
+        return false;
+    }
+    if (request->err == EA_OK) {
+        make_final(entry);
+        return false;
+    }
+    struct checkpoint_entry *replaced = entry->replaced;
+    entry->replaced = NULL;
+    drop(table, entry);
+    *text = STR("");
+    *written = (struct wall){0};
+    if (replaced != NULL) {
+        *text = add(table, request->kind, request->election, replaced->text, replaced->written)->text;
+        *written = replaced->written;
+        mem_free(replaced);
+    }
+    return true;
 }
 
 enum err checkpoints_get(const struct checkpoints *table, struct election_request *request)
 {
-    const struct checkpoint_entry *entry =
-        election_map_find(&table->by_name, request->kind, request->election);
+    struct checkpoint_entry *entry = election_map_find(&table->by_name, request->kind, request->election);
     if (entry == NULL) {
         return EA_NOT_FOUND;
     }
+    make_final(entry);
     request->info.checkpoint = arena_str(request->arena, entry->text);
     return EA_OK;
 }
@@ -141,7 +194,8 @@ void checkpoints_list(const struct checkpoints *table, struct election_request *
     struct tree_cursor cursor;
     tree_seek(&cursor, table->ordered, &after, compare_name);
     for (const struct tree_node *node; (node = tree_next(&cursor)) != NULL;) {
-        const struct checkpoint_entry *entry = CONTAINER_OF(node, const struct checkpoint_entry, order);
+        struct checkpoint_entry *entry = CONTAINER_OF(node, struct checkpoint_entry, order);
+        make_final(entry);
         const struct election_leader row = {
             .kind = entry->key.kind, .election = entry->key.election, .checkpoint = entry->text};
         if (!checkpoint_page_add(request, &row)) {

@@ -41,6 +41,13 @@ void checkpoints_expire(struct checkpoints *table, struct wall now,
  * Executes OP_SET_CHECKPOINT and returns its result. The caller must have checked that the candidate leads.
  */
 enum err checkpoints_set(struct checkpoints *table, struct election_request *request, struct wall now);
+/*
+ * Call this when an OP_SET_CHECKPOINT request completes. If it has failed after checkpoints_set(), its write is
+ * undone, unless it has been read or replaced. The function then returns true and the restored checkpoint. If
+ * there was none, `text` is empty and `written` is 0.
+ */
+bool checkpoints_settle(struct checkpoints *table, const struct election_request *request, struct str *text,
+                        struct wall *written);
 /* Executes OP_GET_CHECKPOINT and returns its result. */
 enum err checkpoints_get(const struct checkpoints *table, struct election_request *request);
 

@@ -149,6 +149,9 @@ static void on_expiry(struct loop *loop, struct loop_timer *timer)
 
 static void worker_complete(struct embedded_worker *worker, struct election_request *request)
 {
+    if (request->op == OP_SET_CHECKPOINT) {
+        lease_table_settle_checkpoint(worker->table, request);
+    }
     if (request->worker == worker->index) {
         embedded_complete(worker->store, request);
     } else {

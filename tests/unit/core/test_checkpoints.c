@@ -75,9 +75,51 @@ static void a_full_table_accepts_only_updates(void **state)
     checkpoints_fini(&table);
 }
 
+static void a_failed_write_is_undone_unless_it_was_read_or_replaced(void **state)
+{
+    static const struct {
+        enum err result;
+        enum election_op meanwhile;
+        bool is_undone;
+    } rows[] = {
+        {EA_OK, OP_GET, false},
+        {EA_UNAVAILABLE, OP_GET, true},
+        {EA_UNAVAILABLE, OP_GET_CHECKPOINT, false},
+        {EA_UNAVAILABLE, OP_LIST_CHECKPOINTS, false},
+        {EA_UNAVAILABLE, OP_SET_CHECKPOINT, false},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct checkpoints table;
+        struct arena arena = {0};
+        struct election_request write = {
+            .kind = STR("k"), .election = STR("e"), .checkpoint = STR("new"), .arena = &arena};
+        struct election_request other = write;
+        struct str text;
+        struct wall written;
+        checkpoints_init(&table, 1);
+        checkpoints_put(&table, STR("k"), STR("e"), STR("old"), (struct wall){5});
+        assert_int_equal(checkpoints_set(&table, &write, (struct wall){6}), EA_OK);
+        if (rows[i].meanwhile == OP_GET_CHECKPOINT) {
+            assert_int_equal(checkpoints_get(&table, &other), EA_OK);
+        } else if (rows[i].meanwhile == OP_LIST_CHECKPOINTS) {
+            checkpoints_list(&table, &(struct election_request){.page_size = 10, .arena = &arena});
+        } else if (rows[i].meanwhile == OP_SET_CHECKPOINT) {
+            assert_int_equal(checkpoints_set(&table, &other, (struct wall){7}), EA_OK);
+        }
+        write.err = rows[i].result;
+        assert_int_equal(checkpoints_settle(&table, &write, &text, &written), rows[i].is_undone);
+        assert_true(!rows[i].is_undone || (str_eq(text, STR("old")) && written.us == 5));
+        assert_int_equal(checkpoints_get(&table, &other), EA_OK);
+        assert_true(str_eq(other.info.checkpoint, rows[i].is_undone ? STR("old") : STR("new")));
+        checkpoints_fini(&table);
+        arena_fini(&arena);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_failed_write_is_undone_unless_it_was_read_or_replaced),
         cmocka_unit_test(retention_counts_from_the_last_write),
         cmocka_unit_test(only_a_job_record_outlasts_a_year),
         cmocka_unit_test(a_full_table_accepts_only_updates),

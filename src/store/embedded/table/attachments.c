@@ -49,6 +49,16 @@ enum err attachments_set_checkpoint(struct lease_table *table, struct election_r
     return err;
 }
 
+void lease_table_settle_checkpoint(struct lease_table *table, const struct election_request *request)
+{
+    struct str text;
+    struct wall written;
+    if (checkpoints_settle(&table->checkpoints, request, &text, &written)) {
+        report_attachment(table, (struct stored_attachment){ATTACHMENT_CHECKPOINT, request->kind,
+                                                            request->election, (uint64_t)written.us, text});
+    }
+}
+
 void lease_table_restore_attachment(struct lease_table *table, const struct stored_attachment *attachment)
 {
     if (attachment->type == ATTACHMENT_CHECKPOINT) {

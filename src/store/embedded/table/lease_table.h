@@ -171,5 +171,11 @@ void lease_table_restore_options(struct lease_table *table, const struct stored_
 /* Restores persisted leader metadata or a checkpoint at startup. Call it after the leases are restored. */
 void lease_table_restore_attachment(struct lease_table *table, const struct stored_attachment *attachment);
 
+/*
+ * Call this when an OP_SET_CHECKPOINT request completes. If it has failed, the previous checkpoint returns, unless
+ * a client has read the new one. A job's record would otherwise count an attempt that never started.
+ */
+void lease_table_settle_checkpoint(struct lease_table *table, const struct election_request *request);
+
 /* Returns the greatest fencing token issued so far. */
 uint64_t lease_table_last_token(const struct lease_table *table);

@@ -89,7 +89,7 @@ static void acknowledged_changes_are_kept_and_rejected_ones_have_no_effect(void 
     rig_fini(&rig);
 }
 
-static void a_failed_checkpoint_that_was_read_does_not_revert(void **state)
+static void the_first_rejected_checkpoint_has_no_effect_either(void **state)
 {
     struct rig rig;
     open_blocked(&rig);
@@ -97,10 +97,9 @@ static void a_failed_checkpoint_that_was_read_does_not_revert(void **state)
     assert_int_equal(submit(&rig, OP_SET_CHECKPOINT, "uncertain", 0), EA_UNAVAILABLE);
     rig_advance_ms(&rig, EMBEDDED_RETRY_MS);
     assert_true(rig_op(&rig, OP_CAMPAIGN, "other", "b")->elected);
-    assert_int_equal(submit(&rig, OP_GET_CHECKPOINT, "", 0), EA_OK);
+    assert_int_equal(submit(&rig, OP_GET_CHECKPOINT, "", 0), EA_NOT_FOUND);
     unblock_and_restart(&rig);
-    assert_int_equal(submit(&rig, OP_GET_CHECKPOINT, "", 0), EA_OK);
-    assert_true(str_eq(rig.request.info.checkpoint, STR("uncertain")));
+    assert_int_equal(submit(&rig, OP_GET_CHECKPOINT, "", 0), EA_NOT_FOUND);
     rig_fini(&rig);
 }
 
@@ -130,7 +129,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_requests_that_need_the_journal_fail),
         cmocka_unit_test(acknowledged_changes_are_kept_and_rejected_ones_have_no_effect),
-        cmocka_unit_test(a_failed_checkpoint_that_was_read_does_not_revert),
+        cmocka_unit_test(the_first_rejected_checkpoint_has_no_effect_either),
         cmocka_unit_test(unwritten_entries_are_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
