@@ -162,3 +162,18 @@ def test_forget_reports_a_failed_write_and_frees_the_lease(store, proxy):
     assert (code, out) == (UNREACHABLE, "") and CAUSE in err
     assert last_attempt(store) == ("succeeded", 1) and leader_of(store, "job") is None
     assert Electctl().run("jobs", "forget", "job", *address(proxy))[0] == YES
+
+
+def test_an_invocation_that_gives_up_withdraws_its_attempt(job, store, proxy, clock):  # noqa: F811
+    fault = proxy.fail(START, applied=True)
+    assert job(DAILY, "--attempts=1", "--wait=0", at=proxy, command=WORK).ended_within(30) == UNAVAILABLE
+    assert read("work") == "" and last_attempt(store) == ("aborted", 0)
+    fault.end()
+    assert job(DAILY, "--attempts=1", at=proxy, command=WORK).ended_within(30) == 0 and read("work") == "x"
+
+
+def test_an_unstarted_attempt_is_reused_after_later_writes_fail(job, store, proxy, clock):  # noqa: F811
+    proxy.fail(START, times=1, applied=True)
+    proxy.fail(r"PUT \S+/checkpoint", times=5)
+    assert job(DAILY, "--attempts=1", at=proxy, command=WORK).ended_within(30) == 0
+    assert read("work") == "x" and last_attempt(store) == ("succeeded", 1)

@@ -79,22 +79,29 @@ static void report_warnings(struct run_attempt *attempt)
     }
 }
 
+static bool is_same_attempt(const struct job_attempt *stored, const struct job_attempt *own)
+{
+    return own->number > 0 && stored->number == own->number &&
+           stored->started.us / 1000 == own->started.us / 1000;
+}
+
 enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES])
 {
     const struct run_state *run = attempt->leadership->run;
     struct job_record *record = &attempt->record;
-    const struct job_attempt *begun = &attempt->begun;
     enum err err = job_read_checkpoint(attempt->leadership->election, reason);
     if (err != EA_OK && err != EA_NOT_FOUND) {
         return err;
     }
     (void)job_record_parse(str_of(err == EA_OK ? reason : ""), record);
-    if (begun->number > 0 && record->attempt.number == begun->number &&
-        record->attempt.started.us / 1000 == begun->started.us / 1000) {
+    if (is_same_attempt(&record->attempt, &attempt->begun) ||
+        is_same_attempt(&record->attempt, &attempt->unstarted)) {
         /*
          * The stored attempt is this process's own. It called attempt_begin() but did not start the command,
-         * for example because it lost the lease. Do not count that attempt.
+         * for example because it lost the lease. Do not count that attempt, also
+         * if the next attempt_begin() fails to replace it.
          */
+        attempt->unstarted = record->attempt;
         record->attempt.number--;
     }
     attempt->decision = plan_decide(&run->plan, record, attempt->has_run, clock_wall(&clock_system));
@@ -165,14 +172,36 @@ enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[
     return write_record(attempt, 0, reason);
 }
 
+/* Ends the record's attempt as a failure that does not count against --attempts. */
+static void fail_uncounted(struct run_attempt *attempt, enum job_result result, int status)
+{
+    const struct run_state *run = attempt->leadership->run;
+    attempt->record.attempt.number = attempt->decision.attempts;
+    attempt->record.attempt.result = result;
+    attempt->record.attempt.status = status;
+    plan_finish(&run->plan, &attempt->record, run->candidate, clock_wall(&clock_system));
+}
+
+void attempt_withdraw(struct run_attempt *attempt)
+{
+    const struct run_state *run = attempt->leadership->run;
+    char text[JOB_RECORD_BYTES];
+    char reason[ELECTION_TEXT_BYTES];
+    if (attempt->begun.number == 0 || run->plan.attempts_max == 0) {
+        return;
+    }
+    fail_uncounted(attempt, JOB_RESULT_ABORTED, RUN_EXIT_UNAVAILABLE);
+    job_record_format(&attempt->record, text);
+    if (job_write_checkpoint(attempt->leadership->election, attempt->token, text, reason) != EA_OK) {
+        run_log(run, RUN_VERBOSE, "cannot withdraw the attempt: %s", reason);
+    }
+}
+
 enum err attempt_record_spawn_error(struct run_attempt *attempt, uint64_t token,
                                     char reason[ELECTION_TEXT_BYTES])
 {
-    const struct run_state *run = attempt->leadership->run;
     start_record(attempt, token, attempt->decision.attempts);
-    attempt->record.attempt.result = JOB_RESULT_FAILED;
-    attempt->record.attempt.status = run->spawn_error;
-    plan_finish(&run->plan, &attempt->record, run->candidate, clock_wall(&clock_system));
+    fail_uncounted(attempt, JOB_RESULT_FAILED, attempt->leadership->run->spawn_error);
     return write_record(attempt, 0, reason);
 }
 
@@ -192,7 +221,7 @@ void attempt_end(struct run_attempt *attempt, enum job_result result, int status
     const struct run_state *run = attempt->leadership->run;
     struct job_attempt *last = &attempt->record.attempt;
     char reason[ELECTION_TEXT_BYTES];
-    attempt->begun.number = 0;
+    attempt->begun.number = attempt->unstarted.number = 0;
     attempt->has_run = true;
     last->result = result;
     last->status = status;

@@ -14,6 +14,8 @@ struct run_attempt {
     uint64_t token;                /* fencing token passed to attempt_begin() */
     struct mono began;             /* when attempt_begin() was called */
     struct job_attempt begun;      /* written by attempt_begin(); its number is 0 after attempt_end() */
+    struct job_attempt
+        unstarted; /* an earlier value of `begun` that attempt_read() has found in the record */
     bool has_run;
     bool has_warned;
 };
@@ -27,6 +29,12 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
 /* Records the start before the command runs, so that the attempt counts even if this host dies. Blocks for up to 3 seconds. */
 enum err attempt_begin(struct run_attempt *attempt, uint64_t token,
                        char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+
+/*
+ * Takes back the start that attempt_begin() may have recorded, because the command will not be started. Call it
+ * before releasing the lease. Blocks for up to 3 seconds.
+ */
+void attempt_withdraw(struct run_attempt *attempt);
 
 /*
  * Records that the command is missing or not executable on this host. That does not count against --attempts,
