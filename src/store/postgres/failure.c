@@ -37,7 +37,8 @@ static const struct {
     {"3F000", NULL, PG_PERMANENT,
      "create the schema, or select another one with the key prefix SCHEMA.PREFIX"},
     {"53100", NULL, PG_TRANSIENT, "free disk space on the database server"},
-    {"57014", NULL, PG_TIMEOUT, "check for a missing synchronous standby and for locks on the tables"},
+    {"57014", NULL, PG_TIMEOUT,
+     "check for a missing synchronous standby, locks on the tables and " PG_OLD_TRANSACTION},
     {"55P03", NULL, PG_TRANSIENT, "another session has locked the tables, see pg_locks"},
     {"25006", NULL, PG_STANDBY, USE_PRIMARY},
     {"0A000", NULL, PG_PERMANENT,
@@ -142,8 +143,15 @@ static void classify(struct pg_failure *failure, struct str sqlstate, struct str
     pg_failure_set(failure, cause, "%.*s%s%s", STR_ARG(message), fix != NULL ? "; " : "",
                    fix != NULL ? fix : "");
     (void)snprintf(failure->sqlstate, sizeof failure->sqlstate, "%.*s", STR_ARG(sqlstate));
+    failure->fix_bytes = fix != NULL ? strlen("; ") + strlen(fix) : 0;
     failure->rejects_password =
         fix == fix_password && !contains(message, "certificate") && !contains(message, "GSSAPI");
+}
+
+size_t pg_failure_cause_bytes(const struct pg_failure *failure)
+{
+    size_t n = strlen(failure->text);
+    return n > failure->fix_bytes ? n - failure->fix_bytes : n;
 }
 
 bool pg_failure_is_denial(const struct pg_failure *failure)
@@ -176,9 +184,12 @@ void pg_failure_of_timeout(struct pg_failure *failure, int64_t limit_ms, enum pg
     } else if (route == PG_ROUTE_UNKNOWN && is_query) {
         pool = "; if this is a pooler, its pool may be full, so " PG_OWN_POOL;
     }
-    pg_failure_set(failure, PG_TIMEOUT, "no response within %" PRId64 " s%s%s%s", limit_ms / 1000,
-                   is_query ? "" : " while connecting", pool,
-                   is_query ? "; check the network, the server and its synchronous standbys" : "");
+    pg_failure_set(
+        failure, PG_TIMEOUT, "no response within %" PRId64 " s%s%s%s", limit_ms / 1000,
+        is_query ? "" : " while connecting", pool,
+        is_query
+            ? "; check the network, the server and its synchronous standbys, and look for " PG_OLD_TRANSACTION
+            : "");
 }
 
 /*

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 enum pg_cause {
@@ -22,16 +23,22 @@ enum pg_route { PG_ROUTE_UNKNOWN, PG_ROUTE_DIRECT, PG_ROUTE_POOLED };
 enum pg_awaited { PG_AWAITS_SOCKET, PG_AWAITS_LOGIN, PG_AWAITS_RESPONSE };
 
 #define PG_OWN_POOL "connect directly or use a separate pool"
+/* Finding such a transaction needs a query, which would add to the load of a slow server. */
+#define PG_OLD_TRANSACTION "an old open transaction, which electctl doctor reports"
 
 struct pg_failure {
     enum pg_cause cause;
     char sqlstate[6]; /* empty if the server reported none */
     bool rejects_password;
-    char text[700]; /* the cause and the fix, on one line */
+    size_t fix_bytes; /* the length of the advice that was appended to a server's error */
+    char text[700];   /* the cause and the fix, on one line */
 };
 
 void pg_failure_set(struct pg_failure *failure, enum pg_cause cause, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+
+/* Returns the length of the text without the advice, for a caller that knows a better fix. */
+size_t pg_failure_cause_bytes(const struct pg_failure *failure);
 
 /* True if the role lacks a privilege. */
 bool pg_failure_is_denial(const struct pg_failure *failure);

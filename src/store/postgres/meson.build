@@ -18,6 +18,7 @@ store_postgres_lib = static_library(
   'libpq.c',
     'login_limit.c',
     'newer.c',
+    'notifications.c',
     'peers.c',
     'poll_interval.c',
     'postgres.c',

@@ -71,7 +71,7 @@ void retention_forget(struct cas_entry *entry)
     update_counts(entry, false, false);
 }
 
-bool retention_is_full(const struct cas_store *store)
+bool cas_is_full(const struct cas_store *store)
 {
     return store->entries.nodes - store->n_evictable > CAS_ELECTIONS_MAX;
 }

@@ -480,6 +480,10 @@ void view_record_deleted(struct cas_view *view, const char *uid, struct mono now
     if (view->has_leader && view->is_permanent) { /* a permanent lease ends with its record */
         end_lease(view, ACTION_EXPIRED, wall, now);
     }
+    if (!view->has_leader) { /* otherwise the request that found the record missing would store them again */
+        view->record.checkpoint = STR("");
+        view->options = (struct election_options){0};
+    }
 }
 
 struct election_lease view_lease(const struct cas_view *view, struct mono now)
