@@ -6,9 +6,12 @@
 # The cluster needs at least three Kubernetes nodes, because each Redis pod requires its own. With one node,
 # two pods stay Pending and no agent becomes ready. For a trial, remove `affinity` below.
 #
-# A restarted node is empty, and is excluded from the quorum until the leases it lost are restored or have
-# expired. Two nodes must therefore not restart in quick succession. The readiness delay, the
-# PodDisruptionBudget and the anti-affinity rule prevent that. Keep the delay (60 s) above your longest term.
+# Each node keeps its data with AOF, on a volume of the default StorageClass. Without that, leaders lose their
+# leases if one node restarts while another is missing.
+#
+# A restarted node is excluded from the quorum until any leases that it lost are restored or have expired.
+# Two nodes must therefore not restart in quick succession. The readiness delay, the PodDisruptionBudget and
+# the anti-affinity rule prevent that. Keep the delay (60 s) above your longest term.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -65,6 +68,7 @@ spec:
       securityContext:
         runAsNonRoot: true
         runAsUser: 999
+        fsGroup: 999
         seccompProfile:
           type: RuntimeDefault
       affinity:
@@ -77,7 +81,7 @@ spec:
       containers:
         - name: redis
           image: redis:7
-          args: ["--save", "", "--appendonly", "no", "--maxmemory-policy", "noeviction", "--protected-mode", "no"]
+          args: ["--dir", "/data", "--appendonly", "yes", "--maxmemory-policy", "noeviction", "--protected-mode", "no"]
           ports:
             - name: redis
               containerPort: 6379
@@ -96,3 +100,14 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
+          volumeMounts:
+            - name: data
+              mountPath: /data
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 1Gi

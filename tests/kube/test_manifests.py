@@ -338,6 +338,13 @@ def test_kubernetes_gives_a_redis_that_forgot_its_leases_time_before_it_restarts
     assert of_kind(objects, "PodDisruptionBudget")[0]["spec"]["maxUnavailable"] == 1
 
 
+def test_the_redis_example_keeps_its_data_on_a_volume():
+    (servers,) = of_kind(SETS["redis"](), "StatefulSet")
+    (node,), (claim,) = containers(servers), servers["spec"]["volumeClaimTemplates"]
+    options = dict(zip(node["args"][::2], node["args"][1::2]))
+    assert options["--appendonly"] == "yes" and node["volumeMounts"] == [{"name": claim["metadata"]["name"], "mountPath": options["--dir"]}]
+
+
 def test_the_sidecar_starts_before_its_application_and_ends_after_it():
     pod = of_kind(SETS["sidecar"](), "Deployment")[0]["spec"]["template"]["spec"]
     (elector,) = pod["initContainers"]
