@@ -110,6 +110,7 @@ static void report_counters(struct store *store, uint64_t *out)
     out[METRICS_ID_undo_pending] = atomic_load_explicit(&self->undos, memory_order_relaxed);
     out[METRICS_ID_under_replicated_old_name] =
         atomic_load_explicit(&self->under_replicated, memory_order_relaxed);
+    out[METRICS_ID_polling_only] = atomic_load_explicit(&self->polls_only, memory_order_relaxed);
     out[METRICS_ID_store_wait] = health_recovery_left_s(self);
 }
 
@@ -388,6 +389,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
     self->store.ops = &store_redis_ops;
     self->hooks = (struct redis_hooks){
         .cluster_changed = pubsub_follow_cluster,
+        .publish_rejected = pubsub_check,
         .campaign_lost = redis_candidates_add,
         .group_updated = redis_candidates_flush,
         .before_grant = layout_guard_write,

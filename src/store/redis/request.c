@@ -131,6 +131,9 @@ static enum step_result find_group(struct redis_request *self)
                               &error) != EA_OK) {
         return fail(self, EA_INVALID, arena_format(request->arena, "%s", error.text));
     }
+    if (redis_startup_found_other_shards(self->worker)) {
+        return fail(self, EA_UNAVAILABLE, str_of(health_explain(self->worker)));
+    }
     self->group = group_of(self->worker, request->kind, request->election);
     return STEP_NEXT;
 }

@@ -21,9 +21,10 @@ static struct redis_catalog *catalog_of(const struct redis_feed *feed)
 
 static void on_message(struct redis_conn *conn, struct str text)
 {
-    const struct redis_feed *feed = conn->options.user;
+    struct redis_feed *feed = conn->options.user;
     struct merge_notice notice;
-    if (merge_notice_read(text, &notice)) { /* the channel also carries messages other than leader changes */
+    /* The channel also carries messages other than leader changes. */
+    if (channel_accepts(&feed->filter, conn->options.url->db, text) && merge_notice_read(text, &notice)) {
         catalog_on_notice(catalog_of(feed), &notice);
     }
 }
@@ -32,6 +33,7 @@ static void on_up(struct redis_conn *conn)
 {
     struct redis_feed *feed = conn->options.user;
     feed->subscribed_at = now_of(feed);
+    feed->filter = (struct channel_filter){0};
     feed->complete_until.us = 0;
     catalog_on_feed_changed(catalog_of(feed), true);
 }
@@ -99,6 +101,7 @@ bool feed_is_subscribed(const struct redis_server *server)
 
 struct mono feed_complete_until(const struct redis_server *server, struct mono since)
 {
-    bool no_gap = feed_is_subscribed(server) && !mono_before(since, server->feed->subscribed_at);
+    bool no_gap = feed_is_subscribed(server) && !mono_before(since, server->feed->subscribed_at) &&
+                  !mono_before(since, server->publishes_since);
     return no_gap && mono_before(since, server->feed->complete_until) ? server->feed->complete_until : since;
 }

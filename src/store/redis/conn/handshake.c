@@ -355,13 +355,13 @@ enum err handshake_layout_error(bool stored_is_kind, struct error *error)
                      stored, stored_is_kind ? "flat" : "kind", stored);
 }
 
-static enum err check_shards(const struct redis_conn *conn, const struct resp_value *value,
-                             struct error *error)
+static enum err check_shards(struct redis_conn *conn, const struct resp_value *value, struct error *error)
 {
     if (value->type == RESP_ERROR) {
         return rejection_error(error, "GET", value);
     }
-    if (value->type == RESP_STRING && !str_eq(value->str, conn->options.shard_position)) {
+    conn->is_other_shard = value->type == RESP_STRING && !str_eq(value->str, conn->options.shard_position);
+    if (conn->is_other_shard) {
         char stored[40];
         bool kind = is_kind_layout(value->str);
         if (kind != is_kind_layout(conn->options.shard_position)) {

@@ -17,6 +17,7 @@
 #include "store/redis/doctor/findings.h"
 #include "store/redis/doctor/seeds.h"
 #include "store/redis/doctor/sentinels.h"
+#include "store/redis/doctor/slots.h"
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/schema/wire.h"
 #include "store/redis/worker/deployment.h"
@@ -47,7 +48,8 @@ struct examined_server {
     struct sentinel_facts *sentinels;
     char primary[sizeof((struct error *)0)->text]; /* the address of the primary that the Sentinels report */
     struct redis_conn conn;
-    unsigned slot; /* in a cluster, the server's first slot */
+    unsigned slot;             /* in a cluster, the server's first slot */
+    struct slot_survey survey; /* its primary is NULL unless the store is a single cluster */
     unsigned step;
     bool failed; /* a connection attempt has failed */
     int64_t sent_us;
@@ -79,12 +81,13 @@ enum {
     STEP_NODE,
     STEP_STANDBY,
     STEP_MIN_REPLICAS,
+    STEP_SLOTS,
     STEP_PAUSE,
     STEP_TIME_AGAIN,
     STEP_COUNT = STEP_TIME_AGAIN + EXAMINE_CLOCK_SAMPLES
 };
 
-static const char *const step_commands[STEP_PAUSE] = {"INFO", "TIME", "TIME",    "TIME",      "EVALSHA",
+static const char *const step_commands[STEP_SLOTS] = {"INFO", "TIME", "TIME",    "TIME",      "EVALSHA",
                                                       "EVAL", "EVAL", "HGETALL", "CONFIG GET"};
 
 static bool is_cluster(const struct examined_server *server)
@@ -140,6 +143,10 @@ static void read_probe(struct server_facts *facts, const struct resp_value *valu
             facts->denies_pexpiretime = true;
             return;
         }
+        if (str_eq(value->items[0].str, STR("PUBLISH"))) {
+            redis_error_message(value->items[1].str, facts->publish_error);
+            return;
+        }
         (void)str_escape(value->items[0].str, command, sizeof command);
         record_rejection(facts, command, value->items[1].str);
     }
@@ -192,7 +199,7 @@ static enum err on_reply(void *user, const struct resp_value *value)
         (void)(value->type == RESP_ARRAY && value->n == 2 &&
                resp_to_u64(&value->items[1], &facts->min_replicas));
     } else if (value->type == RESP_ERROR) {
-        record_rejection(facts, step_commands[step < STEP_PAUSE ? step : STEP_TIME], value->str);
+        record_rejection(facts, step_commands[step < STEP_SLOTS ? step : STEP_TIME], value->str);
     } else if (step == STEP_INFO && value->type == RESP_STRING) {
         findings_read_info(facts, value->str);
     } else if (step == STEP_PROBE) {
@@ -212,6 +219,11 @@ static enum err on_reply(void *user, const struct resp_value *value)
     return EA_OK;
 }
 
+static void on_slots_done(struct slot_survey *survey)
+{
+    CONTAINER_OF(survey, struct examined_server, survey)->step++;
+}
+
 static void send_step(struct examined_server *server)
 {
     const struct redis_deployment *deployment = &server->examination->deployment;
@@ -221,6 +233,13 @@ static void send_step(struct examined_server *server)
     if (server->step == STEP_MIN_REPLICAS && !server->facts->limits_writes) {
         server->step++;
     }
+    if (server->step == STEP_SLOTS && server->survey.primary != NULL && server->facts->hello.master) {
+        slot_survey_start(&server->survey);
+        return;
+    }
+    if (server->step == STEP_SLOTS) {
+        server->step++;
+    }
     if (server->step == STEP_PAUSE || server->step >= STEP_COUNT) {
         return;
     }
@@ -228,7 +247,7 @@ static void send_step(struct examined_server *server)
     if (server->step == STEP_INFO) {
         resp_command(out, RESP_ARGV(STR("INFO")));
     } else if (server->step == STEP_PROBE) {
-        deployment_write_probe(deployment, &server->conn, server->slot, out);
+        deployment_write_probe(deployment, &server->conn, server->slot, true, out);
     } else if (server->step == STEP_LAYOUT) {
         deployment_write_layout(deployment, LAYOUT_NONE, out);
     } else if (server->step == STEP_MIN_REPLICAS) {
@@ -468,12 +487,19 @@ static void tick(struct loop *loop, struct loop_timer *timer)
 /* --- Starting and freeing --- */
 
 static void connect_server(struct redis_examination *exam, size_t node, size_t position,
-                           const struct redis_address *address, unsigned slot)
+                           const struct redis_address *address, const struct cluster_primary *primary)
 {
     const struct redis_url *url = &exam->deployment.urls[node];
     struct examined_server *server = &exam->servers[exam->n];
-    *server = (struct examined_server){
-        .examination = exam, .address = address, .slot = slot, .facts = &exam->facts[exam->n]};
+    *server = (struct examined_server){.examination = exam,
+                                       .address = address,
+                                       .slot = primary != NULL ? primary->first_slot : 0,
+                                       .facts = &exam->facts[exam->n]};
+    server->survey = (struct slot_survey){.conn = &server->conn,
+                                          .deployment = &exam->deployment,
+                                          .primary = exam->deployment.n_nodes == 1 ? primary : NULL,
+                                          .facts = server->facts,
+                                          .done = on_slots_done};
     exam->n++;
     server->resolver = resolver_new(exam->options.loop, url, exam->deployment.tls,
                                     str_of(exam->options.redis.tls_server_name));
@@ -512,9 +538,9 @@ static void connect_servers(struct redis_examination *exam)
     for (size_t i = 0; i < deployment->n_nodes; i++) {
         for (size_t j = 0; j < counts[i]; j++) {
             if (primaries[i] != NULL) {
-                connect_server(exam, i, j, primaries[i][j].address, primaries[i][j].first_slot);
+                connect_server(exam, i, j, primaries[i][j].address, &primaries[i][j]);
             } else {
-                connect_server(exam, i, j, &deployment->urls[i].servers[j], 0);
+                connect_server(exam, i, j, &deployment->urls[i].servers[j], NULL);
             }
         }
     }

@@ -8,12 +8,13 @@
 
 #include "base/transport.h"
 #include "store/redis/conn/handshake.h"
+#include "store/redis/events/pubsub.h"
 #include "store/redis/worker/health.h"
 
 #define CLOCK_OFFSET_MAX_S 60
 #define DRIFT_PERCENT      1 /* the clock drift that leases tolerate (quorum/DESIGN.md) */
 #define FULL_PERCENT       90
-#define TEXT_BYTES         400
+#define TEXT_BYTES         600
 
 /* --- Parsing and summarizing the servers' replies --- */
 
@@ -162,7 +163,12 @@ static void check_memory(struct finding_context *context)
 static void check_recovery(struct finding_context *context)
 {
     const struct server_facts *facts = context->facts;
-    if (facts->holdoff_ms > 0) {
+    if (facts->holdoff_slots > 0) {
+        emit(context, REDIS_NOTE,
+             "recovering: hold-off for another %" PRId64
+             " s in %u hash slots; their leases can be renewed but not granted",
+             facts->holdoff_ms / 1000 + 1, facts->holdoff_slots);
+    } else if (facts->holdoff_ms > 0) {
         emit(context, REDIS_NOTE,
              "recovering: hold-off for another %" PRId64
              " s in all elections; leases can be renewed but not granted",
@@ -171,6 +177,12 @@ static void check_recovery(struct finding_context *context)
         emit(context, REDIS_NOTE,
              "recovering: may have lost data, and is excluded from the quorum until an agent or electctl run "
              "readmits it");
+    }
+    if (facts->idle_slots > 0) {
+        emit(context, REDIS_NOTE,
+             "%u hash slots have been idle since a failover, restart or migration; each starts a hold-off at "
+             "its next use",
+             facts->idle_slots);
     }
     if (facts->longest_holdoff_ms > facts->holdoff_ms) {
         emit(context, REDIS_NOTE,
@@ -238,9 +250,6 @@ static bool check_server(struct finding_context *context, const struct server_fa
     if (facts->rejection[0] != '\0' && facts->hello.master) {
         emit(context, REDIS_WRONG, "a required command is rejected: %s", facts->rejection);
     }
-    if (facts->subscribe_error[0] != '\0') {
-        emit(context, REDIS_WRONG, "cannot subscribe to leader changes: %s", facts->subscribe_error);
-    }
     if (facts->denies_pexpiretime) {
         emit(context, REDIS_NOTE, "PEXPIRETIME is denied; using slower scripts instead");
     }
@@ -253,7 +262,15 @@ static bool check_server(struct finding_context *context, const struct server_fa
         emit(context, REDIS_GOOD, "%s, %s, latency %.1f ms", facts->version,
              stores_layout ? layouts[facts->layout] : "cluster primary", (double)facts->first.took_us / 1000);
     }
-    return !context->has_problem;
+    bool is_usable = !context->has_problem; /* elections do not need pub/sub */
+    if (facts->subscribe_error[0] != '\0') {
+        emit(context, REDIS_WRONG, "cannot subscribe to leader changes: %s; " PUBSUB_WITHOUT "; " PUBSUB_FIX,
+             facts->subscribe_error);
+    } else if (facts->publish_error[0] != '\0') {
+        emit(context, REDIS_WRONG, "cannot publish leader changes: %s; " PUBSUB_WITHOUT "; " PUBSUB_FIX,
+             facts->publish_error);
+    }
+    return is_usable;
 }
 
 /* --- Findings about the whole deployment --- */

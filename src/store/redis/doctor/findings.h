@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "store/redis/conn/errors.h"
 #include "store/redis/conn/url.h"
 #include "store/redis/doctor/examine.h"
 #include "store/redis/quorum/quorum.h"
@@ -33,6 +34,7 @@ struct server_facts {
     char handshake_error[sizeof((struct error *)0)->text];
     /* the error from a trial subscription to the pub/sub channel */
     char subscribe_error[sizeof((struct error *)0)->text];
+    char publish_error[REDIS_MESSAGE_BYTES];
     bool sentinel; /* the server was found through a Sentinel URL */
     /* true if the server has not finished recovering from a possible data loss, or has evicted keys */
     bool recovering;
@@ -42,6 +44,9 @@ struct server_facts {
     int64_t holdoff_ms;  /* the remaining duration of a hold-off, if one is in effect */
     /* the same, for an election with the longest recent term */
     int64_t longest_holdoff_ms;
+    /* In a single cluster, the slots with a hold-off, and those whose hold-off starts at their next use. */
+    unsigned holdoff_slots;
+    unsigned idle_slots;
     bool limits_writes;    /* min-replicas-to-write is set */
     uint64_t min_replicas; /* the value of min-replicas-to-write, or 0 if CONFIG GET is denied */
     bool multiple_servers;

@@ -39,11 +39,15 @@ static void add_range(struct cluster_seeds *seeds, struct redis_address *address
         i++;
     }
     if (i == seeds->n_primaries) {
-        primaries[seeds->n_primaries++] = (struct cluster_primary){address, range->first};
+        primaries[seeds->n_primaries++] =
+            (struct cluster_primary){address, range->first, mem_zalloc(REDIS_SLOTS * sizeof(bool))};
     } else {
         redis_address_free(address);
         primaries[i].first_slot =
             range->first < primaries[i].first_slot ? range->first : primaries[i].first_slot;
+    }
+    for (unsigned slot = range->first; slot <= range->last; slot++) {
+        primaries[i].owns[slot] = true;
     }
     for (; i > 0 && primaries[i].first_slot < primaries[i - 1].first_slot; i--) {
         struct cluster_primary earlier = primaries[i];
@@ -149,6 +153,7 @@ void seeds_free(struct cluster_seeds *seeds)
     }
     for (size_t i = 0; i < seeds->n_primaries; i++) {
         redis_address_free(seeds->primaries[i].address);
+        mem_free(seeds->primaries[i].owns);
     }
     mem_free(seeds->primaries);
     mem_free(seeds);

@@ -12,6 +12,7 @@ struct cluster_seeds;
 struct cluster_primary {
     struct redis_address *address;
     unsigned first_slot;
+    bool *owns; /* indexed by slot */
 };
 
 /* `options` are those for a connection to the cluster. Their address and callbacks are ignored. */

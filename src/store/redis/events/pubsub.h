@@ -3,12 +3,17 @@
  * connection to each server. In a Redis Cluster any one primary is enough, because the cluster forwards all
  * messages.
  *
+ * While subscribing or publishing fails on too many servers, observers read their elections periodically.
+ *
  * The store owns the redis_pubsub, which runs on worker 0. Any worker may call pubsub_track_leader() and
  * pubsub_publish().
  */
 #pragma once
 
 #include "store/redis/worker/group.h"
+
+#define PUBSUB_WITHOUT "observers poll, and priorities and drains do not work between processes"
+#define PUBSUB_FIX     "allow SUBSCRIBE, PUBLISH and the channel PREFIX/events for this user"
 
 struct redis_pubsub *pubsub_new(struct redis_store *store);
 
@@ -22,6 +27,9 @@ void pubsub_free(struct redis_pubsub *pubsub);
  * its cluster accepts subscriptions but receives no messages. Does nothing on workers other than 0.
  */
 void pubsub_follow_cluster(struct redis_worker *worker);
+
+/* Starts polling if pub/sub keeps failing. Does nothing on workers other than 0. */
+void pubsub_check(struct redis_worker *worker);
 
 /* Starts tracking the leader that a completed read returned, so that the expiry of its lease is reported. */
 void pubsub_track_leader(struct redis_store *store, const struct election_request *request);

@@ -106,12 +106,12 @@ struct redis_conn_options deployment_conn_options(const struct redis_deployment 
 }
 
 void deployment_write_probe(const struct redis_deployment *deployment, const struct redis_conn *conn,
-                            unsigned slot, struct buf *out)
+                            unsigned slot, bool doubts_publish, struct buf *out)
 {
     char key[REDIS_KEY_BYTES_MAX];
     size_t n = redis_key_write_probe(&deployment->keys, deployment_slot_tag(deployment, slot), key);
     resp_command(out, RESP_ARGV(STR("EVALSHA"), redis_script_sha(conn, REDIS_SCRIPT_PROBE), STR("1"),
-                                str_from(key, n)));
+                                str_from(key, n), str_of(deployment->channel), RESP_U64(doubts_publish)));
 }
 
 void deployment_write_layout(const struct redis_deployment *deployment, enum layout_value proposal,

@@ -48,9 +48,12 @@ struct redis_conn_options deployment_conn_options(const struct redis_deployment 
                                                   const struct redis_options *options, unsigned node,
                                                   const struct redis_address *address);
 
-/* Encodes a call of probe.lua, which tries each command that elections need. `slot` matters only in a cluster. */
+/*
+ * Encodes a call of probe.lua, which tries each command that elections need. `slot` matters only in a cluster.
+ * Before Redis 7.0, PUBLISH is tried only if `doubts_publish` is set.
+ */
 void deployment_write_probe(const struct redis_deployment *deployment, const struct redis_conn *conn,
-                            unsigned slot, struct buf *out);
+                            unsigned slot, bool doubts_publish, struct buf *out);
 
 /*
  * Encodes a call of layout.lua, which returns the key layout that a server stores. If the server stores none,

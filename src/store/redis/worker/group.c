@@ -359,6 +359,7 @@ void member_up(struct redis_member *member)
     const struct redis_conn *conn = &member->server->conn;
     wire_node_init(&member->wire, conn->edition, &conn->hello,
                    deployment_slot_tag(&store->deployment, group->index));
+    member->wire.database = conn->options.url->db;
     bool usable = conn->hello.master && (!conn->hello.evicts || store->redis.allow_eviction);
     if (member->moving && (!usable || member->state == QUORUM_NODE_UNFIT)) {
         member_down(member);

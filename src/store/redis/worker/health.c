@@ -374,7 +374,12 @@ static bool explain_member(const struct redis_member *member, struct error *out)
 {
     const struct redis_server *server = member->server;
     if (server == NULL) {
-        return false;
+        bool has_map = member->group->worker->was_up;
+        if (has_map) {
+            (void)error_set(out, EA_UNAVAILABLE,
+                            "it has no primary with an address; run redis-cli --cluster check");
+        }
+        return has_map;
     }
     const char *cause = NULL;
     if (member->state == QUORUM_NODE_UNFIT) {

@@ -70,9 +70,43 @@ void redis_startup_stop(struct redis_worker *worker)
     loop_timer_stop(worker->loop, &worker->startup_timer);
 }
 
+static bool may_have_other_shards(const struct redis_worker *worker)
+{
+    return worker->store->deployment.shards > 1 && !worker->was_up;
+}
+
+/* Returns true if a first handshake is pending, which may show that the list of shards is wrong. */
+static bool awaits_shards(const struct redis_worker *worker)
+{
+    const struct redis_server *server = worker_next_server(worker, NULL);
+    while (server != NULL && (conn_is_ready(&server->conn) || server->down_reason[0] != '\0')) {
+        server = worker_next_server(worker, server);
+    }
+    return server != NULL &&
+           mono_before(loop_now(worker->loop), mono_add_ms(worker->groups[0]->created_at, STARTUP_MAX_MS));
+}
+
+bool redis_startup_found_other_shards(const struct redis_worker *worker)
+{
+    const struct redis_deployment *deployment = &worker->store->deployment;
+    for (unsigned shard = 0; may_have_other_shards(worker) && shard < deployment->shards; shard++) {
+        size_t n = 0;
+        for (unsigned node = 0; node < deployment->n_nodes; node++) {
+            n += worker_server(worker, node, shard)->conn.is_other_shard;
+        }
+        if (n > deployment->n_nodes / 2) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool redis_startup_delays(struct redis_worker *worker, const struct election_request *request)
 {
     const struct redis_store *store = worker->store;
+    if (may_have_other_shards(worker)) {
+        return awaits_shards(worker);
+    }
     bool may_exit_soon = store->options.is_private || worker->own_group != NULL;
     bool ends_lease = request->op == OP_RESIGN || request->op == OP_HANDOVER;
     if (!may_exit_soon || !ends_lease || worker->clusters == NULL || store->deployment.n_nodes == 1) {

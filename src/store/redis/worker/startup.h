@@ -17,3 +17,9 @@ void redis_startup_stop(struct redis_worker *worker);
  * That check starts with the slot's first use, and not with the worker.
  */
 bool redis_startup_delays(struct redis_worker *worker, const struct election_request *request);
+
+/*
+ * Returns true if some shard's servers store another position than the URL gives them. An added, empty server
+ * accepts any position, so only the other shards can show that its elections belong elsewhere.
+ */
+bool redis_startup_found_other_shards(const struct redis_worker *worker);

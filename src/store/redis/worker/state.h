@@ -68,6 +68,8 @@ struct redis_topology_ops {
 struct redis_hooks {
     /* Called when the worker has a new slot map, or a new connection to a server of a Redis Cluster. */
     void (*cluster_changed)(struct redis_worker *worker);
+    /* Called when a server begins to reject PUBLISH. */
+    void (*publish_rejected)(struct redis_worker *worker);
     /* Called when a candidate loses a campaign. */
     void (*campaign_lost)(struct redis_group *group, const struct quorum_names *names, int32_t priority);
     /* Called at the end of each loop iteration in which the group was used. */
@@ -217,6 +219,7 @@ struct redis_store {
      * for it.
      */
     atomic_bool subscribed;
+    atomic_bool polls_only; /* pub/sub does not work, although the store does */
 
     unsigned n_workers;
     struct redis_worker workers[];

@@ -89,6 +89,19 @@ static void handle_rejection(struct redis_server *server, struct str command, st
     }
 }
 
+/* Scripts ignore a failed PUBLISH, so only the probe can detect it. `error` is NULL after a success. */
+static void record_publish_result(struct redis_server *server, const struct resp_value *error)
+{
+    server->has_published = error == NULL;
+    if (error != NULL) {
+        redis_error_message(error->str, server->publish_error);
+        server->publishes_since = MONO_NEVER;
+        server->worker->store->hooks.publish_rejected(server->worker);
+    } else if (server->publishes_since.us == MONO_NEVER.us) {
+        server->publishes_since = loop_now(server->worker->loop);
+    }
+}
+
 static enum err on_reply(void *user, const struct resp_value *value)
 {
     struct redis_server *server = user;
@@ -102,6 +115,7 @@ static enum err on_reply(void *user, const struct resp_value *value)
     } else if (value->type != RESP_ARRAY || value->n == 0 || value->items[0].type != RESP_STRING) {
         return EA_PROTOCOL;
     } else if (value->n == 2 && value->items[1].type == RESP_STRING &&
+               !str_eq(value->items[0].str, STR("PUBLISH")) &&
                str_plain(value->items[0].str) == value->items[0].str.n) {
         handle_rejection(server, value->items[0].str, value->items[1].str);
     } else {
@@ -115,6 +129,8 @@ static enum err on_reply(void *user, const struct resp_value *value)
         }
         write_probe_note_accepted(server, probe_command_name);
         set_rejects_writes(server, false);
+        record_publish_result(server,
+                              value->n == 2 && value->items[1].type == RESP_STRING ? &value->items[1] : NULL);
     }
     if (server->rejects_writes) {
         schedule_probe(server, RETRY_MS);
@@ -138,7 +154,7 @@ static void send_probe(struct redis_server *server)
     }
     server->probing = true;
     deployment_write_probe(&store->deployment, &server->conn, cluster ? server->members->group->index : 0,
-                           server_begin_command(server, on_reply, server));
+                           !server->has_published, server_begin_command(server, on_reply, server));
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
@@ -156,5 +172,6 @@ void write_probe_stop(struct redis_server *server)
 {
     loop_timer_stop(server->worker->loop, &server->probe_timer);
     server->rejection = NULL;
+    server->has_published = false;
     set_rejects_writes(server, false);
 }

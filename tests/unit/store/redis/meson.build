@@ -8,9 +8,11 @@ foreach source : [
   'metadata/test_history.c',
   'metadata/test_options_cache.c',
   'metadata/test_throttle.c',
+  'schema/test_channel.c',
   'schema/test_keys.c',
   'schema/test_layout.c',
   'schema/test_wire.c',
+  'topology/test_node_ids.c',
   'topology/test_run_ids.c',
   'worker/test_group.c',
   'worker/test_pacing.c',
@@ -27,6 +29,7 @@ endforeach
 # Scripted exchanges between the quorum protocol and simulated nodes.
 foreach path : [
   'quorum/test_campaign',
+  'quorum/test_claim',
   'quorum/test_handover',
   'quorum/test_read',
   'quorum/test_recovery',

@@ -71,6 +71,11 @@ local function notice(display, at, e, action, token, leader, ago, priority)
     try('HSET', e.meta_key, 'n', text(n), unpack(fields))
   end
   try('PEXPIRE', e.meta_key, text(WEEK + (tonumber(term) or 0)))
+  local name, database = string.match(channel, '^(.*)\t(%d+)$')
+  if name then -- see schema/channel.h
+    channel = name
+    try('PUBLISH', channel, 'database\t' .. database)
+  end
   try('PUBLISH', channel, action .. '\t' .. token .. '\t' .. wall .. '\t' .. kind .. '\t' .. election .. '\t' ..
       leader .. '\t' .. previous .. '\t' .. term)
   return known[2] or nil

@@ -13,4 +13,15 @@ for _, command in ipairs(needed) do
   end
 end
 local knows, why = pcall(expiries, key)
-return knows and {'ok'} or {'PEXPIRETIME', type(why) == 'table' and why.err or tostring(why)}
+if not knows then
+  return {'PEXPIRETIME', type(why) == 'table' and why.err or tostring(why)}
+end
+-- PUBLISH comes last, because elections work without it. ARGV: the channel, and 1 if it is in doubt.
+-- A real message reaches every subscriber, so a server that can check its ACL does that first.
+local in_doubt = ARGV[2] == '1'
+if redis.acl_check_cmd then
+  local exists, allowed = pcall(redis.acl_check_cmd, 'PUBLISH', ARGV[1], '')
+  in_doubt = not (exists and allowed)
+end
+local answer = in_doubt and try('PUBLISH', ARGV[1], '')
+return type(answer) == 'table' and answer.err and {'PUBLISH', answer.err} or {'ok'}
