@@ -48,8 +48,8 @@ struct examined_server {
     struct sentinel_facts *sentinels;
     char primary[sizeof((struct error *)0)->text]; /* the address of the primary that the Sentinels report */
     struct redis_conn conn;
-    unsigned slot;             /* in a cluster, the server's first slot */
-    struct slot_survey survey; /* its primary is NULL unless the store is a single cluster */
+    unsigned slot;           /* in a cluster, the server's first slot */
+    struct slot_probe slots; /* its primary is NULL unless the store is a single cluster */
     unsigned step;
     bool failed; /* a connection attempt has failed */
     int64_t sent_us;
@@ -219,9 +219,9 @@ static enum err on_reply(void *user, const struct resp_value *value)
     return EA_OK;
 }
 
-static void on_slots_done(struct slot_survey *survey)
+static void on_slots_done(struct slot_probe *probe)
 {
-    CONTAINER_OF(survey, struct examined_server, survey)->step++;
+    CONTAINER_OF(probe, struct examined_server, slots)->step++;
 }
 
 static void send_step(struct examined_server *server)
@@ -233,8 +233,8 @@ static void send_step(struct examined_server *server)
     if (server->step == STEP_MIN_REPLICAS && !server->facts->limits_writes) {
         server->step++;
     }
-    if (server->step == STEP_SLOTS && server->survey.primary != NULL && server->facts->hello.master) {
-        slot_survey_start(&server->survey);
+    if (server->step == STEP_SLOTS && server->slots.primary != NULL && server->facts->hello.master) {
+        slot_probe_start(&server->slots);
         return;
     }
     if (server->step == STEP_SLOTS) {
@@ -495,11 +495,11 @@ static void connect_server(struct redis_examination *exam, size_t node, size_t p
                                        .address = address,
                                        .slot = primary != NULL ? primary->first_slot : 0,
                                        .facts = &exam->facts[exam->n]};
-    server->survey = (struct slot_survey){.conn = &server->conn,
-                                          .deployment = &exam->deployment,
-                                          .primary = exam->deployment.n_nodes == 1 ? primary : NULL,
-                                          .facts = server->facts,
-                                          .done = on_slots_done};
+    server->slots = (struct slot_probe){.conn = &server->conn,
+                                        .deployment = &exam->deployment,
+                                        .primary = exam->deployment.n_nodes == 1 ? primary : NULL,
+                                        .facts = server->facts,
+                                        .done = on_slots_done};
     exam->n++;
     server->resolver = resolver_new(exam->options.loop, url, exam->deployment.tls,
                                     str_of(exam->options.redis.tls_server_name));

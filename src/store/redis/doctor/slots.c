@@ -27,13 +27,13 @@ static int64_t recent_term_ms(struct str terms)
     return longest_ms;
 }
 
-static void add_slot(const struct slot_survey *survey, const struct resp_value *value)
+static void add_slot(const struct slot_probe *probe, const struct resp_value *value)
 {
-    struct server_facts *facts = survey->facts;
+    struct server_facts *facts = probe->facts;
     const struct quorum_hello *hello = &facts->hello;
     struct quorum_marker marker;
     struct quorum_holdoff holdoff = wire_holdoff_read(field_of(value, HOLDOFF));
-    int64_t passed_us = clock_mono(loop_clock(survey->conn->options.loop)).us - facts->first.at_us;
+    int64_t passed_us = clock_mono(loop_clock(probe->conn->options.loop)).us - facts->first.at_us;
     int64_t now_ms = (facts->first.server_us + passed_us) / 1000;
     int64_t left_ms = quorum_holdoff_left_ms(&holdoff, 0, now_ms);
     int64_t longest_ms = quorum_holdoff_left_ms(&holdoff, recent_term_ms(field_of(value, TERMS)), now_ms);
@@ -48,46 +48,46 @@ static void add_slot(const struct slot_survey *survey, const struct resp_value *
          (!hello->never_promoted && strcmp(marker.replication_id, hello->replication_id) != 0));
 }
 
-static void send_round(struct slot_survey *survey);
+static void send_round(struct slot_probe *probe);
 
 /* An error is ignored, because the write probe reports it, or the slot has just moved. */
 static enum err on_reply(void *user, const struct resp_value *value)
 {
-    struct slot_survey *survey = user;
+    struct slot_probe *probe = user;
     if (value != NULL && value->type == RESP_ARRAY && value->n == N_FIELDS) {
-        add_slot(survey, value);
+        add_slot(probe, value);
     }
-    if (value != NULL && --survey->n_pending == 0) {
-        send_round(survey);
+    if (value != NULL && --probe->n_pending == 0) {
+        send_round(probe);
     }
     return EA_OK;
 }
 
-static void send_round(struct slot_survey *survey)
+static void send_round(struct slot_probe *probe)
 {
-    const struct redis_deployment *deployment = survey->deployment;
-    for (; survey->next_slot < REDIS_SLOTS && survey->n_pending < SLOTS_PER_ROUND; survey->next_slot++) {
-        if (survey->primary->owns[survey->next_slot]) {
+    const struct redis_deployment *deployment = probe->deployment;
+    for (; probe->next_slot < REDIS_SLOTS && probe->n_pending < SLOTS_PER_ROUND; probe->next_slot++) {
+        if (probe->primary->owns[probe->next_slot]) {
             char key[REDIS_KEY_BYTES_MAX];
             size_t n = redis_key_write_node(&deployment->keys,
-                                            deployment_slot_tag(deployment, survey->next_slot), key);
-            survey->n_pending++;
+                                            deployment_slot_tag(deployment, probe->next_slot), key);
+            probe->n_pending++;
             redis_command(
-                survey->conn,
+                probe->conn,
                 RESP_ARGV(STR("HMGET"), str_from(key, n), STR("marker"), STR("holdoff"), STR("terms")),
-                on_reply, survey);
+                on_reply, probe);
         }
     }
-    if (survey->n_pending == 0) {
-        survey->done(survey);
+    if (probe->n_pending == 0) {
+        probe->done(probe);
     } else {
-        conn_flush(survey->conn);
+        conn_flush(probe->conn);
     }
 }
 
-void slot_survey_start(struct slot_survey *survey)
+void slot_probe_start(struct slot_probe *probe)
 {
-    survey->next_slot = survey->n_pending = 0;
-    survey->facts->holdoff_slots = survey->facts->idle_slots = 0;
-    send_round(survey);
+    probe->next_slot = probe->n_pending = 0;
+    probe->facts->holdoff_slots = probe->facts->idle_slots = 0;
+    send_round(probe);
 }
