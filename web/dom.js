@@ -57,7 +57,7 @@ export function hue(name) {
 }
 
 export function dot(name) {
-  const node = h('i', { className: name ? 'dot' : 'dot none', ariaHidden: 'true' });
+  const node = h('i', { className: pauseHost(name) ? 'dot other' : name ? 'dot' : 'dot none', ariaHidden: 'true' });
   if (name) node.style.setProperty('--hue', hue(name));
   return node;
 }
@@ -68,7 +68,7 @@ export function reignBar(reigns, from, to, changes) {
   bar.setAttribute('aria-label', changes === 1 ? '1 change' : `${changes} changes`);
   const part = (time) => `${(100 * (time - from)) / (to - from)}%`;
   for (const reign of reigns) {
-    const piece = h('i', { title: `${reign.leader}: ${clock(reign.from)} to ${clock(reign.to)}` });
+    const piece = h('i', { className: pauseHost(reign.leader) ? 'other' : '', title: `${reign.leader}: ${clock(reign.from)} to ${clock(reign.to)}` });
     piece.style.left = part(reign.from);
     piece.style.width = `calc(${part(from + reign.to - reign.from)} - 1px)`;
     piece.style.setProperty('--hue', hue(reign.leader));

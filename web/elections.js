@@ -1,5 +1,5 @@
 // What is known of all elections, from the stream of changes and from what was read of single ones. No page in here.
-import { clock, seconds } from './dom.js';
+import { clock, pauseHost, seconds } from './dom.js';
 import { parseName, regroup } from './shards.js';
 
 const KEPT = 100; // changes of an election
@@ -164,6 +164,15 @@ export class Elections {
   active() {
     regroup(this);
     return [...this.all.values()].filter((election) => !this.idle(election) && !election.unlisted);
+  }
+
+  paused(elections = this.active()) {
+    return elections.filter((election) => pauseHost(election.leader));
+  }
+
+  // Fencing tokens follow the clock, so the lowest one belongs to the oldest lease of any pause.
+  longestPaused() {
+    return this.paused([...this.all.values()]).reduce((a, b) => (a && Number(a.token) <= Number(b.token) ? a : b), null);
   }
 
   // A group replaces its shards, at the position of the first one.

@@ -136,7 +136,8 @@ export class List {
   async refresh() {
     const now = this.elections.now();
     const unread = ({ shards, members }) => shards.filter((shard) => !shard.hasHistory && (shard.leader || !members.length));
-    for (const election of [...this.visible].flatMap((e) => (e.shards ? unread(e) : e))) {
+    const paused = this.elections.longestPaused(); // The summary shows its age, even if its row is out of sight.
+    for (const election of [...(paused && !paused.read ? [paused] : []), ...[...this.visible].flatMap((e) => (e.shards ? unread(e) : e))]) {
       if (this.asking >= AT_ONCE) return;
       const pause = election.read ? Math.max(PAUSE, Math.min(10e3, election.leader ? election.term / 4 : Infinity)) : PAUSE;
       const due = now - (election.asked || 0) > pause;

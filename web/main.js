@@ -1,5 +1,5 @@
 import { election as readElection, events, json, metrics, signedIn, signIn } from './api.js';
-import { by, clock, h, say, span } from './dom.js';
+import { by, clock, h, pauseHost, say, span } from './dom.js';
 import { Elections } from './elections.js';
 import { isTroubled } from './job.js';
 import { Jobs } from './jobs.js';
@@ -130,8 +130,12 @@ function summary() {
   const longest = since < Infinity ? span(Math.max(1e3, elections.now() - since)) : 'Unknown';
   const troubled = [...elections.jobs.values()].filter(isTroubled).length;
   const failing = active.filter((e) => elections.keepsFailing(e));
+  const paused = elections.paused(active);
+  const pausedSince = elections.longestPaused()?.since;
   by('figures').replaceChildren(
-    figure('With leader', live ? short.format(active.filter((e) => e.leader && !elections.isOverdue(e)).length) : 'Unknown'),
+    figure('With leader', live ? short.format(active.filter((e) => e.leader && !pauseHost(e.leader) && !elections.isOverdue(e)).length) : 'Unknown'),
+    ...(live && paused.length ? [figure('Paused', short.format(paused.length), 'Elections, shards and jobs that electctl pause holds'),
+      figure('Paused for', pausedSince ? span(Math.max(1e3, elections.now() - pausedSince)) : 'Unknown', 'The longest current pause')] : []),
     figure('Without leader', live ? short.format(vacant.length) : 'Unknown',
       'Vacant shards and required elections, and elections with an expired lease or waiting candidates', live && vacant.length > 0),
     ...(live && vacant.length ? [figure('Time without leader', longest, 'The longest current vacancy', true)] : []),

@@ -1,5 +1,5 @@
 // One election whole, and what an operator may do with it.
-import { election as readElection, electionPath, json } from './api.js';
+import { election as readElection, electionPath, json, Refused } from './api.js';
 import { by, clock, dot, h, leaderLabel, pauseHost, reignBar, say, span } from './dom.js';
 import { jobDetails } from './job.js';
 
@@ -87,10 +87,14 @@ export class One {
     say(this.told, body.drain && body.from ? `Waiting for ${body.from} to stop.` : '');
     try {
       const { kind, name } = this;
-      await json(method, electionPath(kind, name), body, body.drain);
+      // The drain begins at the leader's next renewal, and can last until its lease expires.
+      const leaseTime = Math.max(this.info.term, Number(this.info.expires_in)) || 0;
+      await json(method, electionPath(kind, name), body, body.drain && body.drain + leaseTime);
       say(this.told, done + (body.drain && body.from ? await drainWarning(kind, name, body) : ''));
     } catch (error) {
-      say(this.told, `Failed: ${error.message}`);
+      // The agent completes a drain even if the connection is lost or a proxy times out.
+      const isUnknown = body.drain && !(error instanceof Refused && (error.code || error.status < 500));
+      say(this.told, isUnknown ? `No response from the agent (${error.message}). The handover may still complete.` : `Failed: ${error.message}`);
       this.refused(error);
     }
     this.refresh();

@@ -125,6 +125,25 @@ def test_a_pause_is_shown_with_its_host(agents, chromium):
     page = Page(chromium, agent.url + "/")
     page.until(lambda: all(text in page.text("#rows") for text in ("Paused from web-1", "1 paused from web-1")), "the elections")
     page.until(lambda: page.all(".state.paused") and page.text(".state.paused + .note") == "from web-2", "the job")
+    campaign(agent, "working", "ann")
+    page.until(lambda: re.match(r"With leader\n1\nPaused\n3\nPaused for\n\d+ s\n", page.text("#figures")), "the summary")
+    chromium.execute_script("document.getElementById('rows').scrollIntoView()")
+    page.until(lambda: len(page.all("#rows td > .dot.other")) == 2 and page.all("#rows .reigns .other"), "the neutral color")
+
+
+def test_a_drain_may_last_for_the_rest_of_the_lease(agents, chromium):
+    agent = agents().start()
+    campaign(agent, "job", "ann", 60000)
+    campaign(agent, "job", "bob")
+    page = Page(chromium, agent.url + "/#default/job")
+    page.until(lambda: "ann" in page.text("#one .now"), "the election")
+    # The test's clock does not reach the browser, so the test ends the request itself.
+    chromium.execute_script("""const real = AbortSignal.timeout;
+        AbortSignal.timeout = (ms) => (ms > 8000 ? (window.drain = Object.assign(new AbortController(), { ms })).signal : real(ms));""")
+    page.all("#one input[name=to]")[0].send_keys("bob", ENTER)
+    assert page.until(lambda: chromium.execute_script("return window.drain?.ms"), "the request") > 60000 + 10000
+    chromium.execute_script("drain.abort()")
+    page.until(lambda: "The handover may still complete" in page.text("#one .told"), "the message")
 
 
 def test_a_drain_that_ends_by_expiry_shows_a_warning(clock, agents, chromium):
