@@ -393,12 +393,14 @@ static void on_lagged(void *user, struct str kind, struct str election)
     }
 }
 
-void direct_observe(struct direct *direct, struct direct_observer *observer)
+struct direct_observer *direct_observe(struct direct *direct, struct direct_observer *observer)
 {
+    struct direct_observer *previous = direct->observer;
     direct->observer = observer;
     if (observer != NULL) {
         store_subscribe(direct->store, STORE_EVENTS | STORE_MESSAGES);
     }
+    return previous;
 }
 
 static bool wait_for_status(struct direct *direct, int64_t ms)

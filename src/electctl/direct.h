@@ -61,8 +61,8 @@ struct direct_observer {
     void (*on_lagged)(struct direct_observer *observer, struct str kind, struct str election);
 };
 
-/* Sets the observer, or removes it if NULL. */
-void direct_observe(struct direct *direct, struct direct_observer *observer);
+/* Sets the observer, or removes it if NULL. Returns the previous one. */
+struct direct_observer *direct_observe(struct direct *direct, struct direct_observer *observer);
 /* Lets the store work for `ms`, and returns whether it is available. */
 bool direct_wait(struct direct *direct, int64_t ms);
 

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "client/settings.h"
-#include "core/pause_name.h"
+#include "core/names.h"
 #include "electctl/direct.h"
 #include "electctl/leaders.h"
 #include "electctl/output.h"
@@ -208,34 +208,6 @@ static void compare_store_ids(struct doctor *doctor, const struct invocation *in
     }
 }
 
-static void report_pauses(struct doctor *doctor, const json_t *leaders)
-{
-    json_t *by_id = json_object();
-    const char *id;
-    json_t *rows;
-    for (size_t i = 0; i < json_array_size(leaders); i++) {
-        json_t *row = json_array_get(leaders, i);
-        struct str key = pause_id(str_of(object_text(row, "name")));
-        if (key.n > 0 && json_array_append(json_object_get(by_id, key.p), row) != 0) {
-            (void)json_object_set_new(by_id, key.p, json_pack("[O]", row));
-        }
-    }
-    json_object_foreach(by_id, id, rows)
-    {
-        const json_t *first = json_array_get(rows, 0);
-        struct buf text = BUF_EMPTY;
-        buf_format(&text, "electctl pause on %.*s holds %s/%s", STR_ARG(name_stem(str_of(id))),
-                   object_text(first, "kind"), object_text(first, "election"));
-        if (json_array_size(rows) > 1) {
-            buf_format(&text, " and %zu more", json_array_size(rows) - 1);
-        }
-        buf_add(&text, "", 1);
-        doctor_report(doctor, GRADE_NOTE, "pause", text.p);
-        buf_fini(&text);
-    }
-    json_decref(by_id);
-}
-
 static void report_dispute(struct doctor *doctor, struct ctl_session *session, const json_t *row)
 {
     const char *election = object_text(row, "election");
@@ -256,7 +228,7 @@ static void report_dispute(struct doctor *doctor, struct ctl_session *session, c
 static void check_leaders(struct doctor *doctor, struct ctl_session *session)
 {
     json_t *leaders = leaders_list(session, "*");
-    report_pauses(doctor, leaders);
+    doctor_report_pauses(doctor, session, leaders);
     for (size_t i = 0; i < json_array_size(leaders); i++) {
         const json_t *row = json_array_get(leaders, i);
         if (strcmp(object_text(row, "name"), NAME_DISPUTED) == 0) {

@@ -44,6 +44,8 @@ struct pause_holder {
     size_t n;
     struct pause_queue queues[CLASS_COUNT];
     struct loop_timer send_timer;
+    struct direct_observer observer; /* in use once a direct pause has a command's job */
+    struct direct_observer *next_observer;
     bool is_releasing;
     bool is_closed;
 };
@@ -72,7 +74,7 @@ static void announce(struct pause_entry *entry, struct mono now)
 static void schedule(struct pause_entry *entry)
 {
     const struct pause_holder *holder = entry->holder;
-    if (holder->is_releasing) {
+    if (holder->is_releasing || entry->lease.is_ceded) {
         pause_lease_release(&entry->lease, loop_now(holder->loop), loop_wall(holder->loop));
     }
     if (holder->settings->is_direct) {
@@ -89,7 +91,8 @@ static void complete(struct pause_entry *entry, struct ctl_response *response)
     entry->sent_from->in_flight--;
     entry->sent_from = NULL;
     if (!holder->is_closed) {
-        pause_lease_on_response(&entry->lease, response, entry->request.start, loop_now(holder->loop));
+        pause_lease_on_response(&entry->lease, response, entry->request.start, loop_now(holder->loop),
+                                loop_wall(holder->loop));
         schedule(entry);
         loop_timer_start(holder->loop, &holder->send_timer, loop_now(holder->loop));
     }
@@ -181,6 +184,37 @@ static void on_due(struct loop *loop, struct loop_timer *timer)
     send_queued(loop, &entry->holder->send_timer);
 }
 
+static void reschedule(struct pause_entry *entry)
+{
+    if (entry->sent_from == NULL) {
+        list_remove(&entry->link);
+        schedule(entry);
+    }
+}
+
+/* A store has no queue. The waiting hosts of a failing command would take every vacancy before the next poll. */
+static void on_store_event(struct direct_observer *observer, const struct election_event *event)
+{
+    struct pause_holder *holder = CONTAINER_OF(observer, struct pause_holder, observer);
+    struct pause_entry *entry = election_map_find(&holder->by_name, event->kind, event->election);
+    if (entry != NULL && entry->lease.is_command && entry->lease.step == PAUSE_CAMPAIGN &&
+        event->action == ACTION_RESIGNED) {
+        entry->lease.due = loop_now(holder->loop);
+        reschedule(entry);
+    }
+    if (holder->next_observer != NULL) {
+        holder->next_observer->on_event(holder->next_observer, event);
+    }
+}
+
+static void on_store_lagged(struct direct_observer *observer, struct str kind, struct str election)
+{
+    const struct pause_holder *holder = CONTAINER_OF(observer, struct pause_holder, observer);
+    if (holder->next_observer != NULL) {
+        holder->next_observer->on_lagged(holder->next_observer, kind, election);
+    }
+}
+
 struct pause_holder *pause_holder_new(struct ctl_session *session, const struct pause_settings *settings)
 {
     struct pause_holder *holder = mem_alloc(sizeof *holder);
@@ -195,8 +229,20 @@ struct pause_holder *pause_holder_new(struct ctl_session *session, const struct 
     return holder;
 }
 
-struct pause_lease *pause_holder_add(struct pause_holder *holder, struct election_name name, bool is_job)
+struct election_name pause_name_of(const json_t *row)
 {
+    return (struct election_name){str_of(object_text(row, "kind")), str_of(object_text(row, "election"))};
+}
+
+struct pause_lease *pause_holder_find(struct pause_holder *holder, struct election_name name)
+{
+    struct pause_entry *entry = election_map_find(&holder->by_name, name.kind, name.election);
+    return entry != NULL ? &entry->lease : NULL;
+}
+
+struct pause_lease *pause_holder_add(struct pause_holder *holder, const json_t *target)
+{
+    const struct election_name name = pause_name_of(target);
     struct pause_entry *entry = election_map_find(&holder->by_name, name.kind, name.election);
     if (entry == NULL) {
         entry = election_map_add(&holder->by_name, sizeof *entry, name.kind, name.election);
@@ -204,10 +250,16 @@ struct pause_lease *pause_holder_add(struct pause_holder *holder, struct electio
         entry->timer.fire = on_due;
         list_init(&entry->link);
         arena_init(&entry->arena, NULL, 0);
-        pause_lease_init(&entry->lease, holder->settings, name, is_job);
+        pause_lease_init(&entry->lease, holder->settings, name,
+                         json_is_true(json_object_get(target, "is_job")));
+        entry->lease.is_command = json_is_true(json_object_get(target, "is_command"));
         holder->entries = mem_realloc(holder->entries, (holder->n + 1) * sizeof(struct pause_entry *));
         holder->entries[holder->n++] = entry;
         schedule(entry);
+    }
+    if (entry->lease.is_command && holder->settings->is_direct && holder->observer.on_event == NULL) {
+        holder->observer = (struct direct_observer){on_store_event, on_store_lagged};
+        holder->next_observer = direct_observe(holder->session->direct, &holder->observer);
     }
     return &entry->lease;
 }
@@ -217,20 +269,29 @@ struct pause_lease *pause_holder_at(const struct pause_holder *holder, size_t in
     return index < holder->n ? &holder->entries[index]->lease : NULL;
 }
 
+void pause_holder_cede(struct pause_holder *holder, struct election_name name)
+{
+    struct pause_entry *entry = election_map_find(&holder->by_name, name.kind, name.election);
+    entry->lease.may_have_run =
+        entry->lease.may_have_run || pause_lease_is_pending(&entry->lease, loop_now(holder->loop));
+    entry->lease.is_ceded = true;
+    reschedule(entry);
+}
+
 void pause_holder_release(struct pause_holder *holder)
 {
     holder->is_releasing = true;
     for (size_t i = 0; i < holder->n; i++) {
-        if (holder->entries[i]->sent_from == NULL) {
-            list_remove(&holder->entries[i]->link);
-            schedule(holder->entries[i]);
-        }
+        reschedule(holder->entries[i]);
     }
 }
 
 void pause_holder_free(struct pause_holder *holder)
 {
     holder->is_closed = true;
+    if (holder->observer.on_event != NULL) {
+        direct_observe(holder->session->direct, holder->next_observer);
+    }
     loop_timer_stop(holder->loop, &holder->send_timer);
     for (size_t i = 0; i < holder->n; i++) {
         loop_timer_stop(holder->loop, &holder->entries[i]->timer);

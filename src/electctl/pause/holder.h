@@ -14,8 +14,17 @@ struct pause_holder *pause_holder_new(struct ctl_session *session, const struct 
 /* Abandons the leases that are not released yet. */
 void pause_holder_free(struct pause_holder *holder);
 
-/* Begins to acquire a lease, unless the holder has this election already. The holder owns the result. */
-struct pause_lease *pause_holder_add(struct pause_holder *holder, struct election_name name, bool is_job);
+/* Returns the name in the members "kind" and "election". */
+struct election_name pause_name_of(const json_t *row);
+
+/* Begins to acquire the lease of a target (selection.h), unless the holder has it already. The holder owns the result. */
+struct pause_lease *pause_holder_add(struct pause_holder *holder, const json_t *target);
+
+/* Returns NULL if the election has not been added. */
+struct pause_lease *pause_holder_find(struct pause_holder *holder, struct election_name name);
+
+/* Begins to release the lease of an election that has been added, for the rest of the pause. */
+void pause_holder_cede(struct pause_holder *holder, struct election_name name);
 
 /* Returns the leases in the order in which they were added, and NULL after the last. */
 struct pause_lease *pause_holder_at(const struct pause_holder *holder, size_t index);

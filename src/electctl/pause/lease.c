@@ -6,6 +6,7 @@
 #include "core/pause_name.h"
 #include "electctl/drain_result.h"
 #include "electctl/jobs_session.h"
+#include "electctl/run/plan.h"
 #include "jobs/state.h"
 
 /* It must not preempt a running job. Agents take PRIORITY_MAX itself for a sign of failing work. */
@@ -18,6 +19,10 @@
 #define HANDOVER_TERM_MAX_MS 15000
 /* With a long term, the pause must still outlast an outage of nearly that length. */
 #define RENEWAL_INTERVAL_MAX_MS 5000
+/* A host that has not made an attempt yet starts it within 10 s, whatever the job's backoff is. */
+#define INSPECT_MS 12000
+/* How much the clock of a job's host may differ from this one. */
+#define CLOCK_SKEW_MS 10000
 
 void pause_lease_init(struct pause_lease *lease, const struct pause_settings *settings,
                       struct election_name name, bool is_job)
@@ -43,6 +48,8 @@ struct election_request pause_lease_request(const struct pause_lease *lease,
         request.op = OP_CAMPAIGN;
         request.term_ms = settings->term_ms;
         request.past = lease->past;
+        /* The hosts of a failing command wait for the lease in turn, so go first. A command is never preempted. */
+        request.priority = lease->is_command ? 0 : PAUSE_PRIORITY;
         fields->wait_ms = lease->is_job && lease->leader[0] != '\0' && !settings->is_direct ? JOB_WAIT_MS : 0;
         return request;
     case PAUSE_DRAIN:
@@ -51,6 +58,7 @@ struct election_request pause_lease_request(const struct pause_lease *lease,
         request.term_ms = settings->term_ms < HANDOVER_TERM_MAX_MS ? settings->term_ms : HANDOVER_TERM_MAX_MS;
         fields->drain_ms = settings->drain_ms;
         return request;
+    case PAUSE_INSPECT:
     case PAUSE_VERIFY:
         request.op = lease->is_job ? OP_GET_CHECKPOINT : OP_INFO;
         return request;
@@ -84,6 +92,28 @@ static void schedule_renewal(struct pause_lease *lease)
     move(lease, PAUSE_RENEW, mono_add_us(lease->valid_until, interval_ms * 1000 - usable_us));
 }
 
+static void wait_for_command(struct pause_lease *lease, uint64_t token, struct mono sent)
+{
+    if (token != lease->runner_token) {
+        lease->runner_token = token;
+        lease->last_drained = 0;
+        lease->inspect_at = mono_add_ms(sent, INSPECT_MS);
+    } else if (token != 0 && !mono_before(sent, lease->inspect_at)) {
+        lease->inspect_at = mono_add_ms(sent, INSPECT_MS);
+        move(lease, PAUSE_INSPECT, sent);
+    }
+}
+
+/* A drain takes effect at the host's next renewal, and must not stop an attempt that has begun by then. */
+static void on_inspected(struct pause_lease *lease, const struct ctl_response *response, struct wall wall)
+{
+    struct job_record record;
+    bool is_idle = job_record_parse(str_of(response_text(response, "value")), &record) &&
+                   plan_retry_time(&record).us > wall.us + (lease->runner_left_ms + CLOCK_SKEW_MS) * 1000;
+    lease->last_drained = is_idle ? lease->runner_token : 0;
+    lease->step = is_idle && !lease->settings->is_direct ? PAUSE_DRAIN : PAUSE_CAMPAIGN;
+}
+
 static void on_campaign(struct pause_lease *lease, const struct ctl_response *response, struct mono sent)
 {
     uint64_t token = object_token(response->json);
@@ -105,6 +135,10 @@ static void on_campaign(struct pause_lease *lease, const struct ctl_response *re
         lease->due = mono_add_ms(sent, JOB_POLL_MS);
         if (!str_starts(str_of(lease->leader), STR(JOBS_CANDIDATE_PREFIX))) {
             job_text_set(lease->runner, sizeof lease->runner, lease->leader);
+        }
+        if (lease->is_command) {
+            lease->runner_left_ms = response_number(response, "expires_in");
+            wait_for_command(lease, token, sent);
         }
     } else if (token != 0) {
         lease->first_drained = lease->first_drained != 0 ? lease->first_drained : token;
@@ -177,7 +211,7 @@ static enum err note_result(struct pause_lease *lease, const struct ctl_response
 }
 
 void pause_lease_on_response(struct pause_lease *lease, const struct ctl_response *response, struct mono sent,
-                             struct mono now)
+                             struct mono now, struct wall wall)
 {
     enum err err = note_result(lease, response);
     bool has_ended = err == EA_HELD || err == EA_NOT_FOUND;
@@ -187,6 +221,9 @@ void pause_lease_on_response(struct pause_lease *lease, const struct ctl_respons
         if (err == EA_OK) {
             on_campaign(lease, response, sent);
         }
+        break;
+    case PAUSE_INSPECT:
+        on_inspected(lease, response, wall);
         break;
     case PAUSE_DRAIN:
         move(lease, PAUSE_CAMPAIGN, err == EA_OK ? now : lease->due);
@@ -239,7 +276,8 @@ void pause_lease_release(struct pause_lease *lease, struct mono now, struct wall
     }
     bool records = lease->step == PAUSE_RENEW && should_record(lease, wall);
     if (records) {
-        lease->record.paused_until = wall;
+        /* A waiting runner reads this within milliseconds, and would skip its run if it lay in the future. */
+        lease->record.paused_until.us = wall.us - CLOCK_SKEW_MS * INT64_C(1000);
         job_record_format(&lease->record, lease->checkpoint);
     }
     if (lease->step < PAUSE_VERIFY) {
@@ -254,9 +292,14 @@ bool pause_lease_is_held(const struct pause_lease *lease, struct mono now)
     return lease->step == PAUSE_RENEW && mono_before(now, lease->valid_until);
 }
 
+bool pause_lease_is_pending(const struct pause_lease *lease, struct mono now)
+{
+    return !lease->is_ceded && !pause_lease_is_held(lease, now);
+}
+
 uint64_t pause_lease_challenged_token(const struct pause_lease *lease, struct mono now)
 {
-    if (lease->step == PAUSE_CAMPAIGN && lease->last_drained != 0) {
+    if (lease->step <= PAUSE_INSPECT && lease->last_drained != 0) {
         return lease->last_drained;
     }
     /* After an outage, a handover from the pause's own lease keeps the replicas from winning the vacancy. */

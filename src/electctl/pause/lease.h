@@ -18,6 +18,7 @@ struct pause_settings {
 /* Each step is named after its request. */
 enum pause_step {
     PAUSE_CAMPAIGN, /* also finds the leader, and adopts a lease that was handed over */
+    PAUSE_INSPECT, /* reads the record of a command, whose host may hold the lease only to wait for a retry */
     PAUSE_DRAIN,
     PAUSE_VERIFY, /* reads the history or the job's record, to check that the work has stopped */
     PAUSE_YIELD,  /* resigns, so that a job's runner can take its lease back */
@@ -33,6 +34,7 @@ struct pause_lease {
     char election[NAME_BYTES_MAX + 1];
     char candidate[NAME_BYTES_MAX + 1];
     bool is_job;
+    bool is_command; /* a job of `electctl run`; set by the caller */
 
     enum pause_step step;
     struct mono due; /* when to send the step's request */
@@ -43,6 +45,9 @@ struct pause_lease {
     char leader[NAME_BYTES_MAX + 1]; /* the other candidate that the last campaign found, or "" */
     uint64_t first_drained;          /* the range of fencing tokens that are being drained, or 0 */
     uint64_t last_drained;
+    uint64_t runner_token; /* of the command's lease that the last campaign found */
+    int64_t runner_left_ms;
+    struct mono inspect_at;
     struct job_record record;
     char runner[NAME_BYTES_MAX + 1]; /* the last one that the pause has waited for, or "" */
     struct wall yielded_to;          /* the start of the attempt whose runner has had its chance */
@@ -51,6 +56,7 @@ struct pause_lease {
     bool is_relied_on; /* set by the caller once the pause is in effect */
     bool has_gap;      /* The lease is new or was lost. The caller reports and clears this. */
     bool is_gap_reported;
+    bool is_ceded; /* set by the caller, which releases the lease for the pause's command */
     bool may_have_run;
     char expired_leader[NAME_BYTES_MAX + 1]; /* a leader that did not confirm its stop, or "" */
     struct error error;                      /* of the last request */
@@ -65,13 +71,16 @@ struct election_request pause_lease_request(const struct pause_lease *lease,
 
 /* Applies the response to the request that was sent at `sent`. */
 void pause_lease_on_response(struct pause_lease *lease, const struct ctl_response *response, struct mono sent,
-                             struct mono now);
+                             struct mono now, struct wall wall);
 
 /* Begins to release the lease, unless that has begun already. No request may be in flight. */
 void pause_lease_release(struct pause_lease *lease, struct mono now, struct wall wall);
 
 /* Whether the work has stopped and cannot start. */
 bool pause_lease_is_held(const struct pause_lease *lease, struct mono now);
+
+/* Whether the pause needs the lease, and does not hold it. */
+bool pause_lease_is_pending(const struct pause_lease *lease, struct mono now);
 
 /* Returns the fencing token for which a direct pause must announce a handover, or 0. */
 uint64_t pause_lease_challenged_token(const struct pause_lease *lease, struct mono now);

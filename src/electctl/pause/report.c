@@ -8,6 +8,8 @@
 
 /* In an outage, all leases have the same long explanation. */
 #define EXPLAINED_MAX 3
+/* Short locks can have any number of names. */
+#define ROWS_MAX 50
 
 void pause_report(const char *format, ...)
 {
@@ -22,6 +24,19 @@ void pause_report(const char *format, ...)
     }
     va_end(args);
     buf_fini(&line);
+}
+
+const char *pause_cause(const struct ctl_response *response)
+{
+    return response->err != EA_OK ? response->error.text : response_text(response, "message");
+}
+
+static void add_name(const char *kind, struct str name, struct buf *out)
+{
+    if (strcmp(kind, KIND_DEFAULT) != 0) {
+        buf_format(out, "%s/", kind);
+    }
+    buf_add_str(out, name);
 }
 
 static void explain(const struct pause_lease *lease, struct buf *out)
@@ -73,10 +88,7 @@ size_t pause_describe(const struct pause_holder *holder, pause_filter *matches, 
         if (n > 1) {
             buf_format(out, "%zu shards of ", n);
         }
-        if (strcmp(lease->kind, KIND_DEFAULT) != 0) {
-            buf_format(out, "%s/", lease->kind);
-        }
-        buf_add_str(out, n > 1 ? group_of(lease) : str_of(lease->election));
+        add_name(lease->kind, n > 1 ? group_of(lease) : str_of(lease->election), out);
         if (explains && items <= EXPLAINED_MAX) {
             explain(lease, out);
         }
@@ -84,4 +96,28 @@ size_t pause_describe(const struct pause_holder *holder, pause_filter *matches, 
     }
     buf_add(out, "", 1);
     return total;
+}
+
+bool pause_rows_add(json_t *rows, json_t *row)
+{
+    char key[KIND_BYTES_MAX + NAME_BYTES_MAX + 2];
+    (void)snprintf(key, sizeof key, "%s/%s", object_text(row, "kind"), object_text(row, "election"));
+    return json_object_get(rows, key) == NULL && json_object_set(rows, key, row) == 0;
+}
+
+const char *pause_rows_describe(json_t *rows, struct buf *out)
+{
+    size_t n = 0;
+    out->n -= out->n > 0; /* the NUL */
+    for (void *at = json_object_iter(rows); at != NULL && n < ROWS_MAX;
+         at = json_object_iter_next(rows, at), n++) {
+        const json_t *row = json_object_iter_value(at);
+        buf_add_str(out, out->n > 0 ? STR(", ") : STR(""));
+        add_name(object_text(row, "kind"), str_of(object_text(row, "election")), out);
+    }
+    if (n < json_object_size(rows)) {
+        buf_format(out, " and %zu more", json_object_size(rows) - n);
+    }
+    buf_add(out, "", 1);
+    return out->p;
 }

@@ -1,17 +1,33 @@
-/* Turns the names that the user gave into the elections to pause. Blocks on the session, and prints nothing. */
+/* Decides which elections a pause covers. Main thread only. */
 #pragma once
 
+#include "electctl/run/announcement.h"
 #include "electctl/session.h"
+
+/* A pause that finds no work holds this election, so that other pauses wait for it and operators can see it. */
+#define PAUSE_ELECTION "electctl-pause"
 
 struct pause_selection {
     const char *kind;   /* or "*" */
+    bool is_all;        /* selects everything that is listed, in addition to the names */
     char *const *names; /* of elections, shard groups and jobs */
-    int n_names;        /* 0 selects everything */
+    int n_names;
+    json_t *own; /* the candidates of the pause's command; the caller sets an empty object while that runs */
 };
 
 /*
- * Returns a new object that maps "KIND/ELECTION" to {"kind", "election", "leader", "is_job"}. With `checks_names`,
- * an unknown name or an empty result is an error, EA_NOT_FOUND. On failure, returns NULL and leaves the error in
- * session->response.
+ * Blocks on the session, and returns a new object that maps "KIND/ELECTION" to a target: {"kind", "election",
+ * "leader", "is_job", "is_command", "is_named"}. On failure, returns NULL and leaves the error in session->response.
+ * `checks_names` adds the named elections that are vacant. A selection that may be mistyped then causes a warning or
+ * the error EA_NOT_FOUND.
  */
 json_t *pause_select(struct ctl_session *session, const struct pause_selection *selection, bool checks_names);
+
+/* Whether the lease in this row of leaders_list() is selected by --all, and lets work run. */
+bool pause_select_is_work(const struct pause_selection *selection, const json_t *row);
+
+void pause_select_add_own(struct pause_selection *selection, const struct announcement *run);
+/* Returns {"key", "pid", "parent"} if the command has started the leader in this row, or else NULL. */
+const json_t *pause_select_find_own(const struct pause_selection *selection, const json_t *row);
+/* Whether the command uses this target, and no other candidate leads it. */
+bool pause_select_is_own(const struct pause_selection *selection, const json_t *target);

@@ -211,6 +211,18 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
     return decision;
 }
 
+struct wall plan_retry_time(const struct job_record *record)
+{
+    const struct job_attempt *attempt = &record->attempt;
+    const struct job_plan plan = {.length_ms = (record->next.us - attempt->period.us) / 1000};
+    if (!job_result_is_failure(attempt->result) || attempt->number == 0 || plan.length_ms <= 0) {
+        return (struct wall){0};
+    }
+    int64_t ms = attempt->duration_ms + backoff_after_ms(&plan, attempt, BACKOFF_MAX_MS);
+    /* The invocation of the next period has no backoff. */
+    return (struct wall){min(attempt->started.us + ms * 1000, record->next.us)};
+}
+
 /* --- updating the job's record --- */
 
 static struct wall due_time(const struct job_plan *plan, const struct plan_period *period,

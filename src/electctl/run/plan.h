@@ -71,6 +71,9 @@ struct plan_decision {
 struct plan_decision plan_decide(const struct job_plan *plan, const struct job_record *record, bool has_run,
                                  struct wall now);
 
+/* Returns when a host that has already made an attempt retries the job, or 0 unless the last attempt has failed. */
+struct wall plan_retry_time(const struct job_record *record);
+
 /* Updates the job's record for the start of attempt `number`. */
 void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,
                 struct wall now);

@@ -8,6 +8,7 @@ foreach path : [
   'bench/test_safety_check',
   'doctor/test_metrics_parser',
   'pause/test_lease',
+  'pause/test_selection',
   'run/test_cron',
   'run/test_deadlines',
   'run/test_ending',

@@ -26,9 +26,10 @@ static const char *script;
 static struct direct_observer *watcher;
 static bool has_next_page;
 
-void direct_observe(struct direct *direct, struct direct_observer *observer)
+struct direct_observer *direct_observe(struct direct *direct, struct direct_observer *observer)
 {
     watcher = observer;
+    return NULL;
 }
 
 void direct_warn_if_missing(struct direct *direct) {}

@@ -157,6 +157,11 @@ static void different_versions_are_noted(void **state)
 }
 
 #define LEADS(leader) "{'action':'leads','kind':'k','election':'e','leader':'" leader "'}\n"
+#define PAUSES(election, token)                          \
+    "{'action':'leads','kind':'k','election':'" election \
+    "','leader':'electctl/pause@h.00000001','token':'" token "'}\n"
+#define INFO(election, leader) \
+    "GET /elections/k/" election " -> 200 {'leader':'" leader "','elected_at':'2020-01-01T00:00:00Z'}"
 
 static void each_pause_is_one_note(void **state)
 {
@@ -168,10 +173,17 @@ static void each_pause_is_one_note(void **state)
          0,
          HEALTHY},
         {"doctor",
-         {AGENT(""), LEADERS(LEADS("electctl/pause@h.00000001") LEADS("electctl/jobs.pause@h.00000001")
-                                 LEADS("electctl/pause@i.00000002"))},
+         {AGENT(""),
+          LEADERS(LEADS("electctl/pause@h.00000001") LEADS("electctl/jobs.pause@h.00000001")
+                      LEADS("electctl/pause@i.00000002")),
+          "GET /elections/k/e -> " UNAVAILABLE, INFO("e", "a")},
          0,
          HEALTHY "note pause * on h holds k/e and 1 more\nnote pause * on i holds k/e\n"},
+        {"doctor",
+         {AGENT(""), LEADERS(PAUSES("e", "9") PAUSES("f", "8") PAUSES("g", "10")),
+          INFO("f", "electctl/pause@h.00000001")},
+         0,
+         HEALTHY "note pause * on h holds k/e and 2 more; paused for * h*\n"},
     };
     script_check(rows, ARRAY_LENGTH(rows));
 }

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "electctl/pause/lease.h"
+#include "jobs/state.h"
 
 /* A request that the lease must send, and its response. Without a response, the step is one of the events below. */
 struct scripted_step {
@@ -35,6 +36,17 @@ struct scripted_step {
 #define YIELDED         WON(9), RECORD(SERVICE ATTEMPT("running")), RESIGNED
 #define ENDED           STEP(RENEW, NOT_FOUND, "{}")
 
+#define WALL    ((struct wall){INT64_C(1800000000000000)}) /* 2027-01-15T08:00:00Z */
+#define COMMAND {.event = 'c'}
+#define WAIT    {.event = 'w'}
+/* The attempt ended 20 s ago. The backoff after attempt 5 is 16 s, and doubles from there. */
+#define RETRIES(result, number, next)                                                       \
+    RECORD(",`runner`:`command`,`next_at`:`2027-01-" next "Z`,`attempt`:{`result`:`" result \
+           "`,`number`:" #number ",`period`:`2027-01-15T00:00:00Z`,`started_at`:`2027-01-15T07:59:40Z`}")
+#define BACKS_OFF  RETRIES("failed", 9, "16T00:00:00")
+#define HOLDS(ms)  STEP(CAMPAIGN, OK, "{'leader':'a','token':'7','expires_in':" #ms "}")
+#define WAITED(ms) COMMAND, HOLDS(ms), WAIT, HOLDS(ms)
+
 enum { HELD = 1, RAN = 2, EXPIRED = 4, DONE = 8 };
 
 struct lease_row {
@@ -51,8 +63,12 @@ static void take_step(struct pause_lease *lease, const struct scripted_step *ste
         lease->is_relied_on = true;
     } else if (step->event == 'l') {
         *now = lease->valid_until;
+    } else if (step->event == 'c') {
+        lease->is_command = true;
+    } else if (step->event == 'w') {
+        *now = mono_add_ms(*now, 12000);
     } else if (step->event == 'r') {
-        pause_lease_release(lease, *now, (struct wall){INT64_C(1800000000000000)});
+        pause_lease_release(lease, *now, WALL);
     } else {
         assert_int_equal(pause_lease_request(lease, &fields).op, step->op);
         for (const char *at = step->json; *at != '\0'; at++) {
@@ -61,7 +77,7 @@ static void take_step(struct pause_lease *lease, const struct scripted_step *ste
         struct ctl_response response = {
             .result = step->result, .text = text, .json = json_loadb(text.p, text.n, 0, NULL)};
         *now = mono_max(*now, lease->due);
-        pause_lease_on_response(lease, &response, *now, *now);
+        pause_lease_on_response(lease, &response, *now, *now, WALL);
         response_fini(&response);
     }
 }
@@ -100,6 +116,9 @@ static void an_election_is_held_once_its_leader_has_stopped(void **state)
         {{LOST("a", 7), LOST("b", 8), WON(9), HISTORY("expired", 7)}, HELD | EXPIRED},
         {{LOST("a", 7), WON(9),
           STEP(INFO, OK, "{'events':[{'action':'expired','leader':'electctl/pause@h','token':'8'}]}")},
+         HELD},
+        {{LOST("a/done", 7), WON(9),
+          STEP(INFO, OK, "{'events':[{'action':'expired','leader':'a/done','token':'7'}]}")},
          HELD},
         {{LOST("a", 7), RELEASE, STEP(RESIGN, NOT_FOUND, "{}")}, DONE},
     };
@@ -154,12 +173,55 @@ static void a_job_finishes_and_keeps_its_own_pause(void **state)
     check(rows, ARRAY_LENGTH(rows), false, true);
 }
 
+static void a_command_is_drained_only_in_a_long_backoff(void **state)
+{
+    static const struct lease_row direct[] = {
+        {{WAITED(15000), BACKS_OFF}, 0, 7},
+        {{WAITED(15000), BACKS_OFF, WON(9), BACKS_OFF}, HELD},
+        {{WAITED(15000), BACKS_OFF, LOST("b", 8)}, 0},
+        {{WAITED(15000), BACKS_OFF, WAIT, HOLDS(15000), RETRIES("running", 10, "16T00:00:00")}, 0},
+        {{WAITED(240000), BACKS_OFF}, 0},
+        {{WAITED(15000), RETRIES("running", 9, "16T00:00:00")}, 0},
+        {{WAITED(15000), RETRIES("succeeded", 9, "16T00:00:00")}, 0},
+        {{WAITED(15000), RETRIES("failed", 6, "16T00:00:00")}, 0},
+        {{WAITED(15000), RETRIES("failed", 0, "16T00:00:00")}, 0},
+        {{WAITED(15000), RETRIES("failed", 9, "15T08:00:20")}, 0},
+        {{WAITED(15000), STEP(GET_CHECKPOINT, UNAVAILABLE, "{}"), HOLDS(15000)}, 0},
+        {{COMMAND, HOLDS(15000), HOLDS(15000), HOLDS(15000)}, 0},
+        {{COMMAND, HOLDS(15000), WAIT, LOST("b", 8), LOST("b", 8)}, 0},
+        {{HOLDS(15000), WAIT, HOLDS(15000), HOLDS(15000)}, 0},
+    };
+    static const struct lease_row at_agent[] = {
+        {{WAITED(15000), BACKS_OFF, STEP(HANDOVER, OK, "{}"), WON(9), BACKS_OFF}, HELD},
+    };
+    check(direct, ARRAY_LENGTH(direct), true, true);
+    check(at_agent, ARRAY_LENGTH(at_agent), false, true);
+}
+
+static void the_end_of_a_pause_is_in_the_past_on_a_slower_clock(void **state)
+{
+    static const struct scripted_step steps[] = {WON(9), RECORD(SERVICE), START, RELEASE};
+    const struct pause_settings settings = {.id = "h.00000001", .term_ms = 15000};
+    struct pause_lease lease;
+    struct job_record stored;
+    struct mono now = {1};
+    pause_lease_init(&lease, &settings, (struct election_name){STR("k"), STR("e")}, true);
+    for (size_t i = 0; i < ARRAY_LENGTH(steps); i++) {
+        take_step(&lease, &steps[i], &now);
+    }
+    assert_true(job_record_parse(str_of(lease.checkpoint), &stored));
+    assert_false(job_is_paused(&stored, (struct wall){WALL.us - 5000000}));
+    assert_true(job_is_silenced(&stored, (struct wall){WALL.us + 240000000}));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_election_is_held_once_its_leader_has_stopped),
         cmocka_unit_test(work_may_have_run_unless_the_token_is_the_same),
         cmocka_unit_test(a_job_finishes_and_keeps_its_own_pause),
+        cmocka_unit_test(a_command_is_drained_only_in_a_long_backoff),
+        cmocka_unit_test(the_end_of_a_pause_is_in_the_past_on_a_slower_clock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
