@@ -18,6 +18,7 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/list.h"
 #include "base/str.h"
 #include "net/loop.h"
 
@@ -91,6 +92,9 @@ const char *kube_server(const struct kube *kube);
 bool kube_skips_verification(const struct kube *kube);
 
 struct loop *kube_loop(const struct kube *kube);
+
+/* Returns the head of the client's pod lists in progress, which pods/pod_list.c maintains. */
+struct list *kube_pod_lists(struct kube *kube);
 
 /* Returns true if the latest reads or the latest writes have all failed. Requires shares_backoff. */
 bool kube_is_failing(const struct kube *kube);

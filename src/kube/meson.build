@@ -24,6 +24,7 @@ kube_lib = static_library(
     'list.c',
     'pod.c',
     'pods/cache.c',
+    'pods/pod_list.c',
     'pods/pods.c',
     'pods/selector.c',
     'pods/workload.c',

@@ -1,4 +1,5 @@
 """GetPods of a real agent against the test API server: rolling updates as they are, over HTTP and gRPC."""
+import concurrent.futures
 import json
 import re
 import threading
@@ -100,6 +101,22 @@ def test_a_rolling_update_shows_as_it_is(kube, agents, threads):
         "phase": "Pending", "reason": "", "terminating": False, "podScheduled": True, "podInitialized": False, "podReady": False,
         "containersReady": False}
     assert answer["items"][2]["replicaSet"]["revision"] == 2
+
+
+def test_simultaneous_calls_share_lists_and_none_gets_a_stale_result(kube, agents):
+    rolling_update(kube)
+    agent = agents(kube, THREADS=2)
+    gate = threading.Barrier(2)
+    stuck = kube.fault(verb="get", resource="replicasets", name="web-2", barrier=gate, times=1)
+    with concurrent.futures.ThreadPoolExecutor(21) as pool:
+        first = pool.submit(agent.json, "GET", "/kube/default/web/pods")
+        wait_for(lambda: stuck.hits, "the first list")
+        kube.put(pod("web-2-c", "web-2"))
+        later = [pool.submit(agent.json, "GET", "/kube/default/web/pods") for _ in range(20)]
+        assert [len(names(call.result()[1])) for call in later] == [4] * 20, "a stuck list must not block later calls"
+        gate.wait()
+        assert len(names(first.result()[1])) == 3
+    assert kube.asked(verb="list", resource="pods") < 10
 
 
 def test_pods_of_a_deployment_with_an_overlapping_selector_are_omitted(kube_servers, agents):

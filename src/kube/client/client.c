@@ -218,6 +218,7 @@ enum err kube_open(struct kube **out, const struct kube_options *options, struct
     *out = NULL;
     kube->loop = options->loop;
     kube->ca_fd = -1;
+    list_init(&kube->pod_lists);
     kube->backoff.enabled = options->shares_backoff;
     kube->user_agent = mem_text(str_of(options->user_agent != NULL ? options->user_agent : "election-agent"));
     enum err err = kube_access_load(&kube->access, options, error);
@@ -298,4 +299,9 @@ bool kube_skips_verification(const struct kube *kube)
 struct loop *kube_loop(const struct kube *kube)
 {
     return kube->loop;
+}
+
+struct list *kube_pod_lists(struct kube *kube)
+{
+    return &kube->pod_lists;
 }

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "base/list.h"
 #include "base/sm.h"
 #include "kube/auth/access.h"
 #include "kube/client/libcurl.h"
@@ -81,6 +82,7 @@ struct kube {
     struct kube_backoff backoff;
     struct kube_retirement retirement;
     struct kube_transfer *transfers;
+    struct list pod_lists;
     unsigned handles; /* The number of open libuv handles. The client is freed after the last one closes. */
     bool closing;
     struct loop_task close_task;

@@ -7,6 +7,8 @@
  *  3. List the pods that match the Deployment's selector.
  *  4. Get each ReplicaSet that owns one of those pods.
  *
+ * Simultaneous queries share steps 3 and 4 (pod_list.h).
+ *
  * These requests need only the RBAC verbs `get` on pods, replicasets and deployments, and `list` on pods.
  */
 #include "kube/pods/pods.h"
@@ -18,11 +20,10 @@
 #include "base/mem.h"
 #include "kube/items.h"
 #include "kube/pods/cache.h"
+#include "kube/pods/pod_list.h"
 #include "kube/pods/selector.h"
 #include "kube/pods/workload.h"
 
-#define STATUS_GONE 410
-#define LISTS_MAX   5
 /*
  * The maximum number of pods converted from JSON to struct kube_pod per loop iteration. Converting thousands
  * at once would delay election requests.
@@ -33,9 +34,8 @@ struct kube_pods {
     struct kube_pods_query *query;
     struct kube_request request;
     void (*on_result)(struct kube_pods *state, json_t *object);
-    struct kube_list list;
+    struct pod_list_request list;
     struct loop_task task; /* Calls run_start() first. It is later reused for each call of convert_batch(). */
-    struct buf list_path;
     struct buf selector;
     json_t *deployment;
     json_t *pods;      /* An array of pods, as reduced by workload_trim(). */
@@ -43,13 +43,10 @@ struct kube_pods {
     size_t next_pod;   /* The index in `pods` of the next pod to convert to a result. */
     struct kube_pod *results;
     size_t n_results;
-    json_t *replica_sets; /* Maps names to ReplicaSets, or to JSON null for those not fetched yet. */
-    unsigned next_replica_set;
-    unsigned list_attempts;
+    json_t *replica_sets; /* Maps names to ReplicaSets, or to JSON null for deleted ones. */
 };
 
 static void get_deployment(struct kube_pods *s, const char *name);
-static void get_next_replica_set(struct kube_pods *s);
 
 /* --- the result --- */
 
@@ -58,7 +55,6 @@ static void free_state(struct kube_pods *s)
     json_decref(s->deployment);
     json_decref(s->pods);
     json_decref(s->replica_sets);
-    buf_fini(&s->list_path);
     buf_fini(&s->selector);
     mem_free(s->results);
     mem_free(s);
@@ -229,48 +225,16 @@ static void on_pod(struct kube_pods *s, json_t *pod)
 
 /* --- the Deployment and its pods --- */
 
-static bool on_listed(struct kube_list *list, json_t *object)
+static void on_listed(struct pod_list_request *request, const struct pod_list_result *result)
 {
-    struct kube_pods *s = list->user;
-    const char *replica_set = workload_owner(object, "ReplicaSet");
-    json_t *pod = workload_trim(WORKLOAD_POD, object);
-    if (replica_set != NULL && json_object_get(s->replica_sets, replica_set) == NULL) {
-        (void)json_object_set_new(s->replica_sets, replica_set, json_null());
+    struct kube_pods *s = CONTAINER_OF(request, struct kube_pods, list);
+    if (result->error.code != EA_OK) {
+        fail(s, result->error.code, &result->error);
+        return;
     }
-    if (pod != NULL) {
-        (void)json_array_append_new(s->pods, pod);
-    }
-    return true;
-}
-
-/* Starts or restarts the list of pods from its first page. */
-static void list_pods(struct kube_pods *s)
-{
-    json_decref(s->pods);
-    json_decref(s->replica_sets);
-    s->pods = json_array();
-    s->replica_sets = json_object();
-    s->list_attempts++;
-    kube_list_start(s->query->kube, &s->list);
-}
-
-static void on_list_done(struct kube_list *list)
-{
-    struct kube_pods *s = list->user;
-    if (list->status == STATUS_GONE &&
-        s->list_attempts < LISTS_MAX) { /* 410 Gone: the list expired between two pages, so start again. */
-        list_pods(s);
-    } else if (list->err != EA_OK) {
-        struct error error = list->error;
-        fail(s, list->err, &error);
-    } else if (json_object_size(s->replica_sets) > KUBE_REPLICA_SETS_MAX) {
-        struct error error;
-        (void)error_set(&error, EA_TOO_LARGE, "the Deployment has pods of more than %d ReplicaSets",
-                        KUBE_REPLICA_SETS_MAX);
-        fail(s, EA_TOO_LARGE, &error);
-    } else {
-        get_next_replica_set(s);
-    }
+    s->pods = json_incref(result->pods);
+    s->replica_sets = json_incref(result->replica_sets);
+    start_conversion(s);
 }
 
 static void on_deployment(struct kube_pods *s, json_t *deployment)
@@ -287,67 +251,13 @@ static void on_deployment(struct kube_pods *s, json_t *deployment)
         fail(s, err, &error);
         return;
     }
-    buf_add_str(&s->list_path, STR("/api/v1/namespaces/"));
-    buf_add_url_component(&s->list_path, str_of(s->query->ns));
-    buf_add_str(&s->list_path, STR("/pods"));
-    buf_add(&s->list_path, "", 1);
-    s->list = (struct kube_list){
-        .what = "list pods",
-        .path = s->list_path.p,
-        .selector = s->selector.p,
-        .deadline = s->query->deadline,
-        .item = on_listed,
-        .done = on_list_done,
-        .user = s,
-    };
-    list_pods(s);
+    s->list = (struct pod_list_request){.deadline = s->query->deadline, .done = on_listed};
+    pod_list_join(s->query->kube, &s->list, s->query->ns, s->selector.p);
 }
 
 static void get_deployment(struct kube_pods *s, const char *name)
 {
     get_object(s, "get deployments", "/apis/apps/v1", "deployments", name, on_deployment);
-}
-
-/* --- the ReplicaSets, fetched one at a time because there are rarely more than two --- */
-
-static void on_replica_set(struct kube_pods *s, json_t *replica_set)
-{
-    json_t *trimmed = workload_trim(WORKLOAD_REPLICA_SET, replica_set);
-    if (trimmed != NULL) {
-        (void)json_object_set_new(s->replica_sets, workload_name(trimmed), trimmed);
-    }
-    get_next_replica_set(s);
-}
-
-static void on_replica_set_response(struct kube_request *request)
-{
-    struct kube_pods *s = CONTAINER_OF(request, struct kube_pods, request);
-    /*
-     * If the ReplicaSet was deleted after its pods were listed, report the pods without a revision or replica
-     * counts.
-     */
-    if (request->err == EA_NOT_FOUND) {
-        get_next_replica_set(s);
-    } else {
-        on_object(request);
-    }
-}
-
-static void get_next_replica_set(struct kube_pods *s)
-{
-    const char *name;
-    json_t *value;
-    unsigned at = 0;
-    json_object_foreach(s->replica_sets, name, value)
-    {
-        if (at++ == s->next_replica_set) {
-            s->next_replica_set++;
-            get_object(s, "get replicasets", "/apis/apps/v1", "replicasets", name, on_replica_set);
-            s->request.done = on_replica_set_response;
-            return;
-        }
-    }
-    start_conversion(s);
 }
 
 /* --- starting and canceling --- */
@@ -417,6 +327,6 @@ void kube_pods_cancel(struct kube_pods_query *query)
         return;
     }
     kube_cancel(query->kube, &s->request);
-    kube_list_cancel(&s->list);
+    pod_list_leave(&s->list);
     free_state(s);
 }

@@ -37,6 +37,7 @@ foreach path : [
   'client/test_response',
   'client/test_transfer',
   'pods/test_cache',
+  'pods/test_pod_list',
   'pods/test_selector',
   'pods/test_workload',
   'test_items',

@@ -15,6 +15,7 @@ static struct {
     struct kube_request *request; /* under way; NULL: none */
     char path[KUBE_PATH_BYTES * 2];
     unsigned requests;
+    struct list pod_lists;
 } played;
 
 /* --- what the client would do --- */
@@ -51,6 +52,11 @@ bool kube_is_failing(const struct kube *kube)
 struct loop *kube_loop(const struct kube *kube)
 {
     return played.loop;
+}
+
+struct list *kube_pod_lists(struct kube *kube)
+{
+    return &played.pod_lists;
 }
 
 /* --- what the test does --- */
@@ -138,6 +144,7 @@ int played_set_up(void **state)
 {
     log_set_level(LOG_FATAL);
     clock_fake_init(&played.clock);
+    list_init(&played.pod_lists);
     return loop_new(&played.loop, &(struct loop_options){.clock = &played.clock.clock, .seed = 1}, NULL) ==
                    EA_OK
                ? 0
