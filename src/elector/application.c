@@ -20,8 +20,9 @@ static void observe_unreadable(struct application *a, const struct kube_pod_call
 {
     a->down = a->reported_failure = false;
     a->failing_since = MONO_NEVER;
-    a->check_at = mono_add_us(loop_now(a->options.loop), UNREADABLE_US);
-    if (a->unreadable != call->err) {
+    if (a->unreadable == call->err) {
+        a->check_at = mono_add_us(loop_now(a->options.loop), UNREADABLE_US);
+    } else {
         a->unreadable = call->err;
         log_warning("health", "cannot read this pod; a failing application will not cause a failover",
                     LOG_TEXT("why", call->error.text),
@@ -85,7 +86,10 @@ static void observe_status(struct application *a, const struct kube_pod_call *ca
 void application_observe(struct application *a, const struct kube_pod_call *call, bool holds)
 {
     a->check_at = mono_add_us(loop_now(a->options.loop), POLL_US);
-    if (call->err == EA_DENIED || call->err == EA_NOT_FOUND) {
+    /* A starting API server briefly returns 403 to authorized clients, so the first one counts as an outage. */
+    bool is_denied = call->err == EA_DENIED && !a->was_readable;
+    a->was_readable = call->err == EA_OK || (a->was_readable && call->err != EA_DENIED);
+    if (is_denied || call->err == EA_NOT_FOUND) {
         observe_unreadable(a, call);
         return;
     }

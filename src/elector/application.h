@@ -37,6 +37,7 @@ struct application {
     bool reported_failure;     /* True if a failing container was logged since the application last worked. */
     int64_t restarts;
     enum err unreadable; /* The last logged error from reading the pod, or EA_OK. */
+    bool was_readable;   /* True if the pod has been read since the last 403. */
     bool holds;
     bool polling; /* True while `call` is in progress. */
     bool warned_of_container;

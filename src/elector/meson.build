@@ -19,6 +19,7 @@ elector_lib = static_library(
     'backend_agent.c',
     'backend_kubernetes.c',
     'candidacy.c',
+    'deferral.c',
     'lease_election.c',
     'elector.c',
     'health.c',

@@ -12,7 +12,8 @@
 #define CALL_TIMEOUT_US INT64_C(5000000)
 #define RETRY_US        INT64_C(2000000)
 /* The minimum time between patches, in case another controller keeps resetting the selector. */
-#define REPAIR_US INT64_C(500000)
+#define REPAIR_US       INT64_C(500000)
+#define QUICK_CONFLICTS 3 /* After this many consecutive version conflicts, patches are RETRY_US apart. */
 /* The interval of the warning about two elections. The selector's other changes are not logged meanwhile. */
 #define CONFLICT_LOG_US INT64_C(60000000)
 
@@ -36,6 +37,7 @@ struct routing {
     struct mono quiet_until; /* The end of CONFLICT_LOG_US. */
     bool has_written; /* True if the Service has had this election's ANNOTATION since this pod was elected. */
     struct error logged_error; /* The last logged error, to suppress repeats. */
+    unsigned conflicts;        /* Consecutive patches of the Service that had a version conflict. */
     bool busy;                 /* True while `request` is in progress. */
     bool routed;               /* True if the selector matched this pod at the last logged check. */
 };
@@ -179,6 +181,10 @@ static void on_patched(struct kube_request *request)
     struct routing *r = request->user;
     r->busy = false;
     r->next_at = mono_add_us(loop_now(r->loop), REPAIR_US);
+    r->conflicts = request->err == EA_HELD ? r->conflicts + 1 : 0;
+    if (r->conflicts > QUICK_CONFLICTS) {
+        retry_later(r);
+    }
     if (request->err == EA_HELD && r->watch != NULL) {
         /* A version conflict may mean that the watch has stalled, so list the Service again. */
         kube_watch_relist(r->watch);

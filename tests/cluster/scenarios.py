@@ -380,6 +380,35 @@ def test_an_owner_that_cannot_start_again_is_replaced_and_returns_as_a_follower(
     assert "this pod is the leader" not in kubectl("logs", first, "-c", "elector") and holder("my-app") == second
 
 
+@pytest.mark.parametrize("strategy", ["owner", "renew"])
+def test_a_pod_that_waits_in_an_init_container_leads_only_if_no_other_pod_does(apply, tmp_path, strategy):
+    def logs(name, message):
+        return kubectl("logs", name, "-c", "elector", check=False).count(message)
+
+    objects = list(yaml.safe_load_all(kubectl("kustomize", write_kustomization(tmp_path))))
+    (running,) = (o for o in objects if o["kind"] == "Deployment")
+    running["spec"]["template"]["metadata"].setdefault("annotations", {})["election-agent/strategy"] = strategy
+    stuck = json.loads(json.dumps(running).replace('"app": "my-app"', '"app": "stuck"'))
+    stuck["metadata"]["name"], stuck["spec"]["replicas"] = "stuck", 2
+    spec = stuck["spec"]["template"]["spec"]
+    spec["terminationGracePeriodSeconds"] = 1
+    spec["initContainers"].append({**spec["containers"][0], "name": "migration", "command": ["python3", "-c", "import time; time.sleep(3600)"],
+                                   "readinessProbe": None})
+    apply(yaml.safe_dump_all(objects))
+    roll_out("my-app")
+    apply(yaml.safe_dump(stuck))
+    waiting = wait_for(lambda: len(found := [name for name in pods("app=stuck") if logs(name, holder("my-app"))]) == 2 and found, "the sidecars")
+    for _ in range(3):
+        leader = holder("my-app")
+        kubectl("delete", "pod", leader)
+        assert wait_for(lambda: (name := holder("my-app")) != leader and name, "a successor") not in waiting
+        roll_out("my-app")
+    kubectl("scale", "deployment/my-app", "--replicas=0")
+    wait_for(lambda: holder("my-app") in waiting, "a waiting pod to lead")
+    assert logs(holder("my-app"), "campaigning before the application has started") == 1
+    assert all(logs(name, "application has not started") for name in waiting)
+
+
 def sidecar_token():
     (pid,) = run("pgrep", "-x", "elector").stdout.split()
     return pathlib.Path(f"/proc/{pid}/root/var/run/secrets/kubernetes.io/serviceaccount/token").read_text()

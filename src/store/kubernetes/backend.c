@@ -6,6 +6,9 @@
 #include "store/kubernetes/internal.h"
 #include "store/kubernetes/lease_record.h"
 
+#define REJECTION_DELAY_US INT64_C(100000)
+#define REJECTIONS_MAX     100
+
 /* --- calls --- */
 
 struct store_lease_call {
@@ -26,17 +29,35 @@ static enum cas_outcome outcome_of(const struct kube_lease_call *request)
     return conflict ? CAS_CONFLICT : CAS_FAILED;
 }
 
+/*
+ * Returns how long the Lease's background work, such as recording its expiry, must wait. The client backs off
+ * only from server errors, and an admission webhook can reject every update with 400 or 403. Each consecutive
+ * rejection therefore lengthens the wait. Requests from candidates are not delayed.
+ */
+static int64_t retry_delay_us(struct kubernetes *store, const struct kube_lease_call *request)
+{
+    bool is_update = request->request.method == KUBE_PUT;
+    if (is_update && request->err == EA_OK) {
+        store->rejected_updates = 0;
+    } else if (is_update && (request->err == EA_DENIED || request->err == EA_INVALID)) {
+        store->rejected_updates += store->rejected_updates < REJECTIONS_MAX;
+        return store->rejected_updates * REJECTION_DELAY_US;
+    }
+    return request->retry_after_us;
+}
+
 static void on_response(struct kube_lease_call *request)
 {
+    struct kubernetes *store = CONTAINER_OF(request, struct store_lease_call, request)->store;
     struct cas_record record = {.owned = NULL};
     struct cas_result result = {.outcome = outcome_of(request),
                                 .reason = request->error.text,
-                                .retry_after_us = request->retry_after_us};
+                                .retry_after_us = retry_delay_us(store, request)};
     if (request->err == EA_OK) {
         lease_to_record(&request->lease, &record);
         result.record = &record;
     }
-    status_log_quota(CONTAINER_OF(request, struct store_lease_call, request)->store, request);
+    status_log_quota(store, request);
     cas_call_done(request->user, &result);
     cas_record_fini(&record);
     mem_free(request);

@@ -88,6 +88,7 @@ struct kubernetes {
     uint64_t sender; /* A random ID by which the agent recognizes its own candidate messages. */
     struct kube_lease_watch *watch;
     enum store_state watch_state; /* The state of the watch, which is one input to the store's status. */
+    unsigned rejected_updates;    /* Consecutive updates of any election's Lease that were rejected. */
     bool is_over_quota; /* True if a ResourceQuota has rejected a new Lease, and none was created since. */
     bool rolled_back;   /* True if an etcd restore was detected and the Leases have not been listed since. */
 };

@@ -1,10 +1,10 @@
 foreach name : [
-  'application', 'candidacy', 'elector', 'health', 'holder', 'http_api',
-  'lease_election', 'lease_election_owner', 'lease_election_race', 'options',
+  'application', 'candidacy', 'deferral', 'elector', 'health', 'holder', 'http_api',
+  'lease_election', 'lease_election_backoff', 'lease_election_owner', 'lease_election_race', 'options',
 ]
   program = executable(
     'test_elector_' + name,
-    ['test_' + name + '.c'] + (name in ['lease_election', 'lease_election_owner'] ? ['scene.c'] : []) + (name == 'health' ? ['../http/dial.c'] : []),
+    ['test_' + name + '.c'] + (name in ['deferral', 'lease_election', 'lease_election_backoff', 'lease_election_owner'] ? ['scene.c'] : []) + (name == 'health' ? ['../http/dial.c'] : []),
     dependencies: [elector_dep, memstream_dep, cmocka_dep],
   )
   test('unit-elector-' + name, program, suite: 'unit', protocol: 'exitcode', timeout: 120)

@@ -106,7 +106,15 @@ static void an_outage_changes_nothing(void **state)
 
 static void a_missing_permission_does_not_prevent_an_election(void **state)
 {
-    check(false, "fdd", "100");
+    check(false, "fdd", "110");
+    check(false, "dd", "00");
+}
+
+static void a_single_403_counts_as_an_outage(void **state)
+{
+    check(true, "fdf", "001");
+    check(true, "fxdf", "0001");
+    check(true, "fddf", "0000");
 }
 
 static void a_stall_stops_only_a_leading_owner(void **state)
@@ -128,6 +136,7 @@ int main(void)
         cmocka_unit_test(a_leader_survives_single_crashes),
         cmocka_unit_test(a_crash_loop_counts_although_the_container_runs_in_between),
         cmocka_unit_test(a_terminating_leader_waits_for_all_its_containers),
+        cmocka_unit_test(a_single_403_counts_as_an_outage),
         cmocka_unit_test(an_outage_changes_nothing),
         cmocka_unit_test(a_missing_permission_does_not_prevent_an_election),
     };

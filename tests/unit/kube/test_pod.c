@@ -162,11 +162,48 @@ static void a_pod_is_stalled_when_its_application_cannot_be_running(void **state
     }
 }
 
+static void the_application_is_starting_while_a_checked_container_waits_without_a_failure(void **state)
+{
+    const char *running = "'running': {}";
+    const char *initializing = "'waiting': {'reason': 'PodInitializing'}";
+    const char *creating = "'waiting': {'reason': 'ContainerCreating'}";
+    const char *failing = "'waiting': {'reason': 'CrashLoopBackOff'}";
+    const struct {
+        const char *policy, *setup, *application, *helper, *container;
+        bool starting, runs_to_completion;
+    } rows[] = {
+        {"Always", running, initializing, initializing, NULL, true, false},
+        {"Always", failing, initializing, initializing, NULL, false, false},
+        {"Always", "", creating, running, NULL, true, false},
+        {"Always", "", running, creating, NULL, true, false},
+        {"Always", "", running, creating, "a", false, false},
+        {"Always", "", failing, creating, NULL, false, false},
+        {"", "", running, running, NULL, false, false},
+        {"Never", "", creating, running, NULL, true, true},
+        {"OnFailure", "", running, running, NULL, false, true},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        char text[600];
+        struct kube_application application;
+        (void)snprintf(text, sizeof text,
+                       "{'spec': {'restartPolicy': '%s', 'containers': [{'name': 'a'}, {'name': 'h'}]}, "
+                       "'status': {'initContainerStatuses': [{'name': 'i', 'state': {%s}}], "
+                       "'containerStatuses': [{'name': 'a', 'state': {%s}}, {'name': 'h', 'state': {%s}}]}}",
+                       rows[i].policy, rows[i].setup, rows[i].application, rows[i].helper);
+        json_t *pod = test_json(text);
+        kube_pod_read_application(pod, rows[i].container, &application);
+        assert_int_equal(application.starting, rows[i].starting);
+        assert_int_equal(application.runs_to_completion, rows[i].runs_to_completion);
+        json_decref(pod);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         RIG_TEST(a_pod_is_over_when_nothing_in_it_will_ever_run),
         cmocka_unit_test(a_pod_is_stalled_when_its_application_cannot_be_running),
+        cmocka_unit_test(the_application_is_starting_while_a_checked_container_waits_without_a_failure),
         cmocka_unit_test(the_application_fails_when_a_container_cannot_run),
         cmocka_unit_test(a_completed_container_fails_only_if_it_will_be_restarted),
     };
