@@ -109,6 +109,10 @@ void failover_update_deferral(struct failover *f, bool has_leader, struct mono n
 {
     struct mono end = deferral_end(f, now);
     f->defer_until = has_leader ? mono_add_ms(end, f->settings.tick_ms) : mono_min(f->defer_until, end);
+    /* The preferred follower may have left too, so campaign as soon as the deferral ends. */
+    if (mono_before(now, f->defer_until) && has_preferred_follower(f, now)) {
+        f->tick_at = mono_min(f->tick_at, f->defer_until);
+    }
 }
 
 /*

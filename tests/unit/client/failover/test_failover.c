@@ -962,6 +962,7 @@ static struct mono lead_and_fail(struct scene *s, int64_t after_ms)
     s->now = mono_add_ms(s->now, 1000);
     elect(s, s->f.past + 11);
     s->now = mono_add_ms(s->now, after_ms);
+    s->f.renewed_at = s->now;
     failover_on_start_returned(&s->f, 1, s->now);
     failover_on_stop_returned(&s->f, s->now);
     assert_int_equal(until_question(s), FAILOVER_RESIGN);
@@ -990,6 +991,46 @@ static void second_consecutive_failure_yields_for_10_to_100_terms(void **state)
         assert_true(rows[i].yields_ms == 0 ||
                     failover_priority(&s.f, mono_add_ms(until, -1)) == PRIORITY_MAX);
         assert_int_equal(failover_priority(&s.f, until), 5);
+    }
+}
+
+static void error_after_the_context_has_ended_is_not_a_failure_of_the_work(void **state)
+{
+    static const struct {
+        int64_t unrenewed_ms;
+        bool is_failure;
+    } rows[] = {{0, true}, {1499, true}, {1500, false}, {3000, false}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct scene s;
+        init(&s, ELECTION_PRIORITY, 5);
+        (void)lead_and_fail(&s, 0);
+        s.now = mono_add_ms(s.now, 1000);
+        elect(&s, s.f.past + 11);
+        s.now = mono_add_ms(s.now, rows[i].unrenewed_ms);
+        failover_on_start_returned(&s.f, 1, s.now);
+        assert_int_equal(failover_state(&s.f), ELECTION_STOPPING);
+        assert_int_equal(s.stops, 2);
+        assert_int_equal(failover_priority(&s.f, s.now), rows[i].is_failure ? PRIORITY_MAX : 5);
+    }
+}
+
+static void vacancy_is_filled_within_two_ticks_if_the_preferred_follower_has_left(void **state)
+{
+    for (uint64_t seed = 0; seed < 50; seed++) {
+        struct scene s;
+        init(&s, ELECTION_PRIORITY, 5);
+        rng_seed(&s.f.rng, seed);
+        assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
+        answer(&s, FAILOVER_LOST, "leader", 5);
+        failover_on_heartbeat(&s.f, "other", 4, 0, s.now, (struct wall){0});
+        assert_int_equal(until_question(&s), FAILOVER_READ);
+        answer(&s, FAILOVER_OK, "leader", 5);
+        struct mono vacant_at = s.now;
+        failover_poll_soon(&s.f, s.now);
+        while (until_question(&s) == FAILOVER_READ) {
+            answer(&s, FAILOVER_LOST, "", 0);
+        }
+        assert_in_range(mono_sub(s.now, vacant_at), 750 * MS, 800 * MS);
     }
 }
 
@@ -1097,6 +1138,8 @@ int main(void)
         cmocka_unit_test(fail_back_delay_starts_again_for_a_second_challenger),
         cmocka_unit_test(second_consecutive_failure_yields_for_10_to_100_terms),
         cmocka_unit_test(new_process_is_advertised_late_only_with_a_fail_back_delay),
+        cmocka_unit_test(error_after_the_context_has_ended_is_not_a_failure_of_the_work),
+        cmocka_unit_test(vacancy_is_filled_within_two_ticks_if_the_preferred_follower_has_left),
         cmocka_unit_test(deferral_to_a_preferred_follower_is_limited),
     };
     int failed = cmocka_run_group_tests_name("a new node", tests, NULL, NULL);
