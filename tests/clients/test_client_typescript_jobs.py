@@ -165,6 +165,18 @@ def test_the_thread_takes_the_lease_back(bare_rig, start, exact):
 
 
 @pytest.mark.thorough
+def test_the_thread_continues_under_the_old_lease_after_an_abandoned_drain(bare_rig, start):
+    agent, proxy = bare_rig.agent, bare_rig.proxy
+    program = start(proxy.url, unaware=True)
+    first = token(agent)
+    proxy.faults["PATCH"] += [replace(409, '{"code":"HELD","message":"a handover is in progress"}')] * 2
+    program.write_line("term\nterm")
+    program.wait_for(lambda: program.log.count("term") == 2, "two terms to pass", 60)
+    assert sent(proxy, "POST", "report") > 2 and token(agent) == first
+    assert finish(program)["starts"] == 1 and last_attempt(agent)[:3] == ("succeeded", 0, 1)
+
+
+@pytest.mark.thorough
 def test_the_thread_resigns_if_its_run_was_replaced(bare_rig, start):
     agent, proxy, replaced = bare_rig.agent, bare_rig.proxy, threading.Event()
     program = start(proxy.url, unaware=True)

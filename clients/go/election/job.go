@@ -38,7 +38,8 @@ type job struct {
 func (j *job) check(ctx context.Context) {
 	began := j.owner.now()
 	until, err := j.tryCheck(ctx)
-	if errors.Is(err, errNotARecord) || errors.Is(err, errSharedName) {
+	// ErrConfig means that the agent rejects the job's name or options.
+	if errors.Is(err, errNotARecord) || errors.Is(err, errSharedName) || errors.Is(err, ErrConfig) {
 		j.health.recordError(err)
 		if j.reported != err.Error() {
 			j.reported = err.Error()
@@ -89,9 +90,10 @@ func (j *job) read() (d decision, err error) {
 		return d, err
 	}
 	if stored != (record{}) {
-		j.hadRecord, j.reported = true, ""
+		j.hadRecord = true
 	}
 	if d = j.plan.decide(stored, j.owner.now()); d.action == actionWait {
+		j.reported = ""
 		j.succeeded()
 	}
 	return d, nil
@@ -130,6 +132,7 @@ func (j *job) act(lease *Lease, mayRun bool) (millis, error) {
 	if err := j.writeRecord(d.record, lease.Remaining); err != nil {
 		return 0, err
 	}
+	j.reported = ""
 	if stored = d.record; d.action == actionRun {
 		var ok bool
 		if stored, ok = j.run(stored); !ok {

@@ -110,6 +110,14 @@ func (s *jobSession) giveUp(stop context.Context) {
 	}
 }
 
+// forgetEndedLease keeps giveUp from waiting for the store again, unless the lease is still held.
+func (s *jobSession) forgetEndedLease() {
+	if !s.isHeld() {
+		s.endLease()
+		s.previous = nil
+	}
+}
+
 // endLease stops renewing, and returns the lease, if there is one.
 func (s *jobSession) endLease() (ended *Lease) {
 	if s.leadership != nil {

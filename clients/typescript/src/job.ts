@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { randomInt } from 'node:crypto'
 
 import type { Client } from './client.js'
-import { ElectionError, messageOf, UnavailableError } from './errors.js'
+import { ConfigError, ElectionError, messageOf, UnavailableError } from './errors.js'
 import type { Task } from './job-call.js'
 import type { Plan } from './job-plan.js'
 import { RecordError } from './job-record.js'
@@ -101,8 +101,11 @@ export class Job {
   async #read() {
     const record = await this.session.readRecord()
     const decision = this.plan.decide(record, Date.now())
-    if (record) [this.#hadRecord, this.#reported] = [true, '']
-    if (decision.action === 'wait') this.monitor.requestSucceeded()
+    if (record) this.#hadRecord = true
+    if (decision.action === 'wait') {
+      this.#reported = ''
+      this.monitor.requestSucceeded()
+    }
     return decision
   }
 
@@ -142,6 +145,7 @@ export class Job {
       session.protect(lease, decision.record)
     }
     await session.writeRecord(decision.record, lease.remaining)
+    this.#reported = ''
     if (decision.action === 'run') this.run = new Run(this, decision.record, lease)
     const stored = this.run ? await this.run.perform(this.#freeSlot) : decision.record
     if (!stored) return undefined
@@ -150,7 +154,9 @@ export class Job {
   }
 
   failed(error: unknown): undefined {
-    if (error instanceof ElectionError && !(error instanceof RecordError)) {
+    // A retry cannot help if the agent rejects the job's name or options.
+    const isRejected = error instanceof ConfigError && !this.run
+    if (error instanceof ElectionError && !(isRejected || error instanceof RecordError)) {
       if (!this.runtime.closed.aborted) this.monitor.requestFailed(error)
       return
     }
