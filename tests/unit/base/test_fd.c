@@ -8,6 +8,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -89,6 +92,45 @@ static void whoever_does_not_read_is_not_waited_for(void **state)
     check_full(fds[0], fds[1]);
 }
 
+/* Writes lines to a terminal until it is full, and then reads the first. SIGALRM ends a write that blocks. */
+static int fill_terminal(size_t line_bytes, bool can_reopen)
+{
+    static char line[PIPE_BUF];
+    char first[2];
+    struct rlimit files;
+    int master = posix_openpt(O_RDWR | O_NOCTTY);
+    int terminal = unlockpt(master) == 0 ? open(ptsname(master), O_WRONLY | O_NOCTTY) : -1;
+    if (terminal < 0 || getrlimit(RLIMIT_NOFILE, &files) != 0) {
+        return 1;
+    }
+    memset(line, 'x', line_bytes);
+    line[line_bytes - 1] = '\n';
+    (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){can_reopen ? files.rlim_cur : 1, files.rlim_max});
+    (void)alarm(20);
+    size_t lines = 0;
+    while (fd_write_timeout(terminal, line, line_bytes, 1)) {
+        lines++;
+    }
+    (void)setrlimit(RLIMIT_NOFILE, &files);
+    bool is_expected = lines > 0 && read(master, first, 2) == 2 && memcmp(first, "xx", 2) == 0 &&
+                       (fcntl(terminal, F_GETFL) & O_NONBLOCK) == 0;
+    return close(terminal) != 0 || close(master) != 0 || !is_expected;
+}
+
+static int fill_terminals(void)
+{
+    int failures = 0;
+    for (size_t line_bytes = 3; line_bytes <= PIPE_BUF; line_bytes += line_bytes / 4 + 1) {
+        failures += fill_terminal(line_bytes, true) + fill_terminal(line_bytes, false);
+    }
+    return failures;
+}
+
+static void a_terminal_that_is_not_read_blocks_no_write(void **state)
+{
+    check_in_child(fill_terminals);
+}
+
 static void a_bad_descriptor_takes_nothing(void **state)
 {
     assert_false(fd_write_timeout(-1, "x", 1, 0));
@@ -100,6 +142,7 @@ int main(void)
         cmocka_unit_test(free_standard_streams_are_held_and_released),
         cmocka_unit_test(a_library_leaves_the_standard_numbers_free),
         cmocka_unit_test(whoever_does_not_read_is_not_waited_for),
+        cmocka_unit_test(a_terminal_that_is_not_read_blocks_no_write),
         cmocka_unit_test(a_bad_descriptor_takes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
