@@ -65,8 +65,14 @@ static void metrics_become_findings(void **state)
          0,
          "note * hold-off for about 1 s*"},
         {"doctor", {READY("200 election_agent_standby 1\n")}, 0, "note * agent is in standby*"},
-        {"doctor", {READY("404"), ELECTION, NO_PAUSE}, 0, "note * cannot read /metrics*version unknown*"},
-        {"doctor", {READY("garbage"), ELECTION, NO_PAUSE}, 0, "note * cannot read /metrics*"},
+        {"doctor",
+         {READY("404"), ELECTION, NO_PAUSE},
+         0,
+         "note * cannot read /metrics*: HTTP 404; *version unknown*"},
+        {"doctor",
+         {READY("garbage"), ELECTION, NO_PAUSE},
+         0,
+         "note * cannot read /metrics*: invalid HTTP/1.1 response*"},
     };
     script_check(rows, ARRAY_LENGTH(rows));
 }

@@ -209,8 +209,10 @@ static void an_answer_has_a_limit(void **state)
     send_it(false);
     dial_accept(0);
     say("HTTP/1.1 200 OK\r\n\r\n");
-    for (size_t n = 0; n <= HTTP_CLIENT_BODY_MAX && dial.peer != NULL; n += 10) {
-        say("0123456789");
+    static char piece[16 * 1024 + 1];
+    memset(piece, 'x', sizeof piece - 1);
+    for (size_t n = 0; n <= HTTP_CLIENT_BODY_MAX && dial.peer != NULL; n += sizeof piece - 1) {
+        say(piece);
     }
     assert_int_equal(scene.request.err, EA_TOO_LARGE);
     close_client();
