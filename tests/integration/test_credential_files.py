@@ -168,6 +168,22 @@ def test_a_crl_rejects_only_revoked_clients(secure, pki, validity):  # noqa: F81
     wait_for(lambda: logged(agent, "certificate revoked"), "the reason in the log")
 
 
+@pytest.mark.parametrize("has_key_id", [False, True])
+def test_a_crl_that_matches_two_cas_causes_a_warning(secure, pki, has_key_id):  # noqa: F811
+    (pki / "ca.cnf").write_text(CA_CONFIG + "[identified]\nauthorityKeyIdentifier = keyid\n")
+    openssl(pki, "ca -config ca.cnf -gencrl -crldays 1 -out ca.crl" + " -crlexts identified" * has_key_id)
+    openssl(pki, "req -x509 -key other-ca.key -subj /CN=ca -days 2 -out new-ca.crt")
+    agent = secure(TLS_CLIENT_CA=concatenate(pki, "bundle", "ca.crt", "other-ca.crt", "ca.crl")).start()
+    warning = "CRL also matches a CA that did not sign it"
+    assert warning not in run(agent, "--check-config").stderr
+    concatenate(pki, "bundle", "ca.crt", "ca.crl", "new-ca.crt")
+    checked = run(agent, "--check-config")
+    assert (checked.returncode, warning in checked.stderr) == (0, not has_key_id)
+    assert status_as(agent, "client", "client") == 200
+    wait_for(lambda: logged(agent, "TLS files reloaded"), "the reload")
+    assert bool(logged(agent, warning)) == (not has_key_id)
+
+
 def test_an_expired_client_certificate_cannot_resume_its_session(secure, pki, clock):  # noqa: F811
     agent = secure(TLS_CLIENT_CA=pki / "ca.crt").start()
     expires = clock.time() + 300

@@ -45,7 +45,17 @@ static enum err read_files(const struct tls_identity *identity, struct tls_conte
     options.cert_file = identity->files[CERT];
     options.key_file = identity->files[KEY];
     enum err err = tls_context_new(out, &options, error);
-    return err == EA_OK ? EA_OK : error_wrap(error, "%s", identity->owner);
+    if (err != EA_OK) {
+        return error_wrap(error, "%s", identity->owner);
+    }
+    char subject[256];
+    if (tls_context_has_ambiguous_crl(*out, subject, sizeof subject)) {
+        log_warning("tls",
+                    "CRL also matches a CA that did not sign it, so that CA's clients will be rejected; "
+                    "give each CA its own subject, or add an authority key identifier to the CRL",
+                    LOG_TEXT("file", identity->files[CA]), LOG_TEXT("subject", subject));
+    }
+    return EA_OK;
 }
 
 static enum err check_expiry(const struct tls_identity *identity, const struct tls_context *context,

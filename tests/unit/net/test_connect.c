@@ -28,7 +28,28 @@ int getaddrinfo(const char *host, const char *service, const struct addrinfo *hi
         }
         host = "127.0.0.1";
     }
-    return real(host, service, hints, out);
+    if (strcmp(host, "two.example") == 0) {
+        return real("127.0.0.1", service, hints, out) || real("127.0.0.2", service, hints, &(*out)->ai_next);
+    }
+    bool is_absolute = host[0] != '\0' && host[strlen(host) - 1] == '.';
+    return real(is_absolute ? "127.0.0.1" : host, service, hints, out);
+}
+
+/* If these are set, connecting to 127.0.0.1 and 127.0.0.2 fails with them, without a system call. */
+static int connect_errors[2];
+
+int failing_connect(int fd, const struct sockaddr *address, socklen_t size) __asm__("connect");
+int failing_connect(int fd, const struct sockaddr *address, socklen_t size)
+{
+    int (*real)(int, const struct sockaddr *, socklen_t);
+
+    *(void **)&real = dlsym(RTLD_NEXT, "connect");
+    if (connect_errors[0] == 0 || address->sa_family != AF_INET) {
+        return real(fd, address, size);
+    }
+    const struct sockaddr_in *v4 = (const void *)address;
+    errno = connect_errors[ntohl(v4->sin_addr.s_addr) != INADDR_LOOPBACK];
+    return -1;
 }
 
 struct fixture {
@@ -181,9 +202,8 @@ static void a_unix_socket_is_connected_to(void **state)
     assert_int_equal(rmdir(folder), 0);
 }
 
-static void tls_verifies_the_host(void **state)
+static void check_tls_to(struct fixture *f, const char *host)
 {
-    struct fixture *f = *state;
     struct certificates certificates;
     struct tls_options server = {.server = true};
     struct tls_options client = {.server = false};
@@ -198,7 +218,7 @@ static void tls_verifies_the_host(void **state)
     assert_int_equal(tls_context_new(&context, &client, NULL), EA_OK);
     assert_int_equal(tls_identity_new(&identity, &server, "tls", NULL), EA_OK);
     l = listen_at(f, "127.0.0.1", identity);
-    (void)dial(f, "127.0.0.1", listener_port(l), context);
+    (void)dial(f, host, listener_port(l), context);
     tls_context_release(context);
     STEP_UNTIL(f->loop, f->dones == 1);
     assert_int_equal(f->err, EA_OK);
@@ -208,6 +228,16 @@ static void tls_verifies_the_host(void **state)
     listener_close(l);
     tls_identity_free(identity);
     certificates_remove(&certificates);
+}
+
+static void tls_verifies_the_host(void **state)
+{
+    check_tls_to(*state, "127.0.0.1");
+}
+
+static void tls_accepts_a_host_with_a_trailing_dot(void **state)
+{
+    check_tls_to(*state, "localhost.");
 }
 
 static void a_refused_connection_is_told_with_the_address(void **state)
@@ -223,6 +253,29 @@ static void a_refused_connection_is_told_with_the_address(void **state)
     (void)snprintf(expected, sizeof expected, "cannot connect to 127.0.0.1:%u: Connection refused", port);
     assert_string_equal(f->text, expected);
     (void)close(fd);
+}
+
+static void an_unusable_address_does_not_hide_the_cause(void **state)
+{
+    static const struct {
+        int errors[2];
+        const char *cause;
+    } rows[] = {
+        {{ECONNREFUSED, EADDRNOTAVAIL}, "Connection refused"},
+        {{ECONNREFUSED, ENETUNREACH}, "Connection refused"},
+        {{ECONNREFUSED, EAFNOSUPPORT}, "Connection refused"},
+        {{EADDRNOTAVAIL, ECONNREFUSED}, "Connection refused"},
+        {{ENETUNREACH, ENETUNREACH}, "Network is unreachable"},
+    };
+    struct fixture *f = *state;
+
+    for (unsigned i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        memcpy(connect_errors, rows[i].errors, sizeof connect_errors);
+        (void)dial(f, "two.example", 1, NULL);
+        STEP_UNTIL(f->loop, f->dones == i + 1);
+        connect_errors[0] = 0;
+        assert_non_null(strstr(f->text, rows[i].cause));
+    }
 }
 
 static void what_is_no_host_is_refused(void **state)
@@ -368,6 +421,8 @@ int main(void)
         T(a_name_is_resolved_and_its_addresses_tried_in_turn),
         T(a_unix_socket_is_connected_to),
         T(tls_verifies_the_host),
+        T(tls_accepts_a_host_with_a_trailing_dot),
+        T(an_unusable_address_does_not_hide_the_cause),
         T(a_refused_connection_is_told_with_the_address),
         T(what_is_no_host_is_refused),
         T(the_deadline_ends_the_attempt),
