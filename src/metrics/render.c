@@ -103,7 +103,7 @@ static void add_bound(struct scrape *scrape, size_t i)
     }
     char text[40];
     double bound = scrape->metrics->bounds_s[i];
-    for (int digits = 1; digits <= 17; digits++) {
+    for (int digits = 6; digits <= 17; digits++) { /* With fewer digits, 10 would become 1e+01. */
         snprintf(text, sizeof text - 2, "%.*g", digits, bound);
         if (strtod(text, NULL) == bound) {
             break;

@@ -312,6 +312,21 @@ static void openmetrics_spells_bounds_with_a_fraction(void **state)
     metrics_free(m);
 }
 
+static void bounds_are_written_without_a_needless_exponent(void **state)
+{
+    static const double bounds[] = {0.00001, 0.1234567, 10, 30, 120};
+    static const char *const labels[] = {"le=\"1e-05\"", "le=\"0.1234567\"", "le=\"10\"", "le=\"30\"",
+                                         "le=\"120\""};
+    struct metrics *m = metrics_new(&(const struct metrics_options){
+        .workers = 1, .agent = STR("a"), .buckets = bounds, .n_buckets = 5, .version = "1", .commit = "a"});
+    struct buf page = render(m, NULL, false);
+    for (size_t i = 0; i < 5; i++) {
+        assert_non_null(strstr(page.p, labels[i]));
+    }
+    buf_fini(&page);
+    metrics_free(m);
+}
+
 static void the_zone_is_a_label_where_there_is_one(void **state)
 {
     static const double buckets[] = {1.0};
@@ -389,6 +404,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(gauges_are_read_at_the_scrape),
+        cmocka_unit_test(bounds_are_written_without_a_needless_exponent),
         cmocka_unit_test(elections_and_jobs_are_named),
         cmocka_unit_test(a_job_that_is_being_retried_keeps_its_series_among_too_many_healthy_ones),
         cmocka_unit_test(a_store_of_several_nodes_shows_each_and_counts_those_that_are_down),
