@@ -500,12 +500,14 @@ def test_observing_all_kinds_shows_only_permitted_elections(site):
         events.wait("leads default-1 a", "complete")
         elect(2)
         seen = events.wait("leads default-1 a", "complete", "elected default-2 a").words()
-        with watch("?last_event_id=" + events.ids[0]) as resumed:
+        with watch("?last_event_id=" + events.ids[1]) as resumed:
             resumed.wait("elected default-2 a")
         callers.lines["observer"] = callers.lines["observer"].replace("default", "other *-2")
         callers.write()
         guarded.signal(signal.SIGHUP)
         events.wait(*seen, "lagged", "leads other-2 a", "complete")
+        with watch("?last_event_id=" + events.ids[2]) as resumed:  # a client that was disconnected during the change
+            resumed.wait("lagged", "leads other-2 a", "complete")
 
 
 def test_denials_name_their_cause_and_are_logged_at_a_limited_rate(site):

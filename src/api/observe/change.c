@@ -19,19 +19,41 @@ static char *text_of(struct arena *arena, struct str s)
     return (char *)arena_str(arena, s).p;
 }
 
+static struct observe_change *encode(PB(ElectionEvent) message, struct change_id id, struct arena *arena)
+{
+    char id_text[ID_BYTES];
+    struct json_writer json;
+    struct buf event = BUF_EMPTY;
+    snprintf(id_text, sizeof id_text, "%" PRIu64 "-%" PRIu64, id.token, id.number);
+    message.id = id_text;
+    struct str packed = protobuf_pack(&message.base, arena, NULL, 0);
+    json_writer_init(&json, arena, NULL, 0);
+    json_encode(&json, NULL, &message.base);
+    sse_encode(&event, &(struct sse_event){.id = str_of(id_text),
+                                           .name = str_of(message.action),
+                                           .data = json_writer_str(&json)});
+
+    struct str kind = str_of(message.kind);
+    struct str election = str_of(message.election);
+    struct observe_change *change = mem_alloc(sizeof *change + kind.n + election.n + packed.n + event.n);
+    char *at = change->bytes;
+    atomic_init(&change->references, 1);
+    change->id = id;
+    change->kind = change_copy_str(&at, kind);
+    change->election = change_copy_str(&at, election);
+    change->packed = change_copy_str(&at, packed);
+    change->event = change_copy_str(&at, buf_str(&event));
+    buf_fini(&event);
+    return change;
+}
+
 struct observe_change *change_new(const struct change_fields *fields)
 {
     char block[BLOCK_BYTES] __attribute__((aligned(16)));
     char time[WALL_TEXT_BYTES];
-    char id[ID_BYTES] = "";
     struct arena arena;
-    struct json_writer json;
-    struct buf event = BUF_EMPTY;
     arena_init(&arena, block, sizeof block);
     wall_format(fields->at, time);
-    if (fields->id.number != 0) {
-        snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, fields->id.token, fields->id.number);
-    }
     PB(ElectionEvent) message = GRPC__ELECTION_AGENT__V1__ELECTION_EVENT__INIT;
     message.at = time;
     message.action = (char *)fields->action;
@@ -41,25 +63,23 @@ struct observe_change *change_new(const struct change_fields *fields)
     message.previous = text_of(&arena, fields->previous);
     message.metadata = text_of(&arena, fields->metadata);
     message.token = fields->token;
-    message.id = id;
-    struct str packed = protobuf_pack(&message.base, &arena, NULL, 0);
-    json_writer_init(&json, &arena, NULL, 0);
-    json_encode(&json, NULL, &message.base);
-    sse_encode(&event, &(struct sse_event){
-                           .id = str_of(id), .name = str_of(fields->action), .data = json_writer_str(&json)});
-
-    struct observe_change *change =
-        mem_alloc(sizeof *change + fields->kind.n + fields->election.n + packed.n + event.n);
-    char *at = change->bytes;
-    atomic_init(&change->references, 1);
-    change->id = fields->id;
-    change->kind = change_copy_str(&at, fields->kind);
-    change->election = change_copy_str(&at, fields->election);
-    change->packed = change_copy_str(&at, packed);
-    change->event = change_copy_str(&at, buf_str(&event));
-    buf_fini(&event);
+    struct observe_change *change = encode(message, fields->id, &arena);
     arena_fini(&arena);
     return change;
+}
+
+struct observe_change *change_with_id(const struct observe_change *change, struct change_id id)
+{
+    char block[BLOCK_BYTES] __attribute__((aligned(16)));
+    struct arena arena;
+    ProtobufCMessage *message = NULL;
+    arena_init(&arena, block, sizeof block);
+    struct observe_change *copy = NULL;
+    if (protobuf_unpack(EA_PB(election_event), change->packed, &arena, &message, NULL) == EA_OK) {
+        copy = encode(*(PB(ElectionEvent) *)(void *)message, id, &arena);
+    }
+    arena_fini(&arena);
+    return copy;
 }
 
 void change_retain(struct observe_change *change)

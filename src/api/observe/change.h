@@ -28,6 +28,12 @@ struct change_id {
     uint64_t number; /* 0 if there is no ID. */
 };
 
+/*
+ * The ID of every event in an unfinished snapshot, from which no agent can resume. Omitting the ID is not
+ * enough: a client would then reconnect with an older ID or with none, and keep its partial state.
+ */
+#define CHANGE_ID_PARTIAL ((struct change_id){0, 1})
+
 struct observe_change {
     atomic_uint references;
     struct change_id id;
@@ -47,11 +53,13 @@ struct change_fields {
     struct str previous;
     struct str metadata;
     uint64_t token;
-    struct change_id id; /* If `id.number` is 0, the event has no ID. */
+    struct change_id id;
 };
 
 /* Returns a new change with one reference, which belongs to the caller. */
 struct observe_change *change_new(const struct change_fields *fields);
+/* The same for a copy of `change` that has another ID. Returns NULL if `change` cannot be decoded. */
+struct observe_change *change_with_id(const struct observe_change *change, struct change_id id);
 
 /* Releasing the last reference frees the change. */
 void change_retain(struct observe_change *change);

@@ -97,7 +97,7 @@ struct observer {
     uint64_t cursor; /* Position in the leader cache while a snapshot is being sent. */
     bool include_vacant;
     bool filtered; /* True if the caller lacks permission for some elections, so each event is checked. */
-    bool lagged;   /* The observer has missed changes, and must be sent `lagged`. */
+    bool lagged;   /* The observer's next snapshot must begin with `lagged`. */
     /* The value of observe_worker.iteration when this observer was last sent a change. */
     uint64_t last_write_iteration;
     size_t backlog_bytes; /* Unsent bytes on the stream after the last change was written. */
@@ -172,6 +172,12 @@ void topic_leave(struct subscribers *group);
  */
 void topic_invalidate(struct observe *observe, struct str kind, struct str election);
 void topic_invalidate_all(struct observe *observe);
+
+/*
+ * Keeps observers of all kinds from resuming with an earlier event ID. Call it when the authorization rules
+ * have changed, because these select the elections that such an observer receives. Thread-safe.
+ */
+void topic_end_filtered_history(struct observe *observe);
 
 /*
  * Reloads the topic's leaders from the store if topic->stale is set. The topic's observers then get a

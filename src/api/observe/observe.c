@@ -74,6 +74,8 @@ void observe_elections(struct api_call *call)
     if (!change_id_parse(str_of(in->last_event_id), &observer->last)) {
         observer->last.number = 0; /* The event ID is missing or malformed, so send a snapshot. */
     }
+    /* A snapshot of several elections omits the vacant ones, so a client that has state must discard it. */
+    observer->lagged = in->last_event_id[0] != '\0' && in->election[0] == '\0';
     call->state = observer;
     call->on_gone = on_gone;
     exchange_set_ack_timeout(call->ex, CALL_ACK_TIMEOUT_MS);
@@ -88,6 +90,7 @@ void observe_drain(struct observe *observe, struct api_worker *worker)
 
 void observe_reauthorize(struct observe *observe, const struct api_worker *worker)
 {
+    topic_end_filtered_history(observe);
     subscribers_reauthorize(&observe->workers[worker->index]);
 }
 

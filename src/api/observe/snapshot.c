@@ -38,7 +38,7 @@ static void add_leaderless_event(struct observe_worker *worker, const struct top
                              .at = loop_wall(worker->api_worker->loop),
                              .kind = topic->key.kind,
                              .election = topic->key.election,
-                             .id = last ? worker->observe->last : (struct change_id){0, 0},
+                             .id = last ? worker->observe->last : CHANGE_ID_PARTIAL,
                          }));
 }
 
@@ -54,17 +54,17 @@ static void add_leader(void *arg, const struct leader_cache_entry *entry)
     if (!subscribers_wants(context->observer, entry->key.kind, entry->key.election)) {
         return;
     }
-    append_event(context->worker, change_new(&(struct change_fields){
-                                      .action = CHANGE_LEADS,
-                                      .at = entry->since,
-                                      .kind = entry->key.kind,
-                                      .election = entry->key.election,
-                                      .leader = entry->leader,
-                                      .metadata = entry->metadata,
-                                      .token = entry->token,
-                                      .id = context->is_single_election ? context->worker->observe->last
-                                                                        : (struct change_id){0, 0},
-                                  }));
+    append_event(context->worker,
+                 change_new(&(struct change_fields){
+                     .action = CHANGE_LEADS,
+                     .at = entry->since,
+                     .kind = entry->key.kind,
+                     .election = entry->key.election,
+                     .leader = entry->leader,
+                     .metadata = entry->metadata,
+                     .token = entry->token,
+                     .id = context->is_single_election ? context->worker->observe->last : CHANGE_ID_PARTIAL,
+                 }));
 }
 
 static void add_if_vacant(void *arg, struct str kind, struct str election)
@@ -78,6 +78,7 @@ static void add_if_vacant(void *arg, struct str kind, struct str election)
                                           .at = loop_wall(context->worker->api_worker->loop),
                                           .kind = kind,
                                           .election = election,
+                                          .id = CHANGE_ID_PARTIAL,
                                       }));
     }
 }

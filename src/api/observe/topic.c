@@ -153,6 +153,16 @@ void topic_invalidate(struct observe *observe, struct str kind, struct str elect
     unlock(observe);
 }
 
+void topic_end_filtered_history(struct observe *observe)
+{
+    lock(observe);
+    struct topic *topic = election_map_find(&observe->map, STR(KIND_ANY), STR(""));
+    if (topic != NULL) {
+        start_history(observe, topic);
+    }
+    unlock(observe);
+}
+
 /* --- Changes. Static functions expect the caller to hold the lock. --- */
 
 static struct observe_change *record_change(struct observe *observe, const struct election_event *event)

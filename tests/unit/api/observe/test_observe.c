@@ -7,8 +7,10 @@
 #include <cmocka.h>
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "support.h"
 
 #define OBSERVE "/grpc.election_agent.v1.Election/Observe"
@@ -230,6 +232,89 @@ static void who_comes_back_with_what_nobody_knows_gets_the_present(void **state)
     assert_string_equal(told(late), "leads e c 1099");
 }
 
+static void a_kind_that_cannot_be_resumed_begins_with_lagged(void **state)
+{
+    static const struct {
+        const char *last;
+        const char *events;
+    } rows[] = {
+        {"", "complete   0"}, {"1-99", "lagged   0; complete   0"}, {"x", "lagged   0; complete   0"}};
+    struct fixture *fx = *state;
+    (void)observe(fx, (struct wish){.kind = "default"});
+    answer_page(fx, NULL, 0, false);
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct fake_exchange *again = observe(fx, (struct wish){.last = rows[i].last});
+        fixture_advance_ms(fx, 1);
+        assert_string_equal(told(again), rows[i].events);
+    }
+}
+
+#define ELECTIONS 100 /* More than one part of a snapshot. */
+
+/* Applies the first `n` events as a client does. The election "N" has its token in tokens[N]. Returns the last ID. */
+static const char *apply(struct fake_exchange *fake, size_t n, uint64_t tokens[ELECTIONS])
+{
+    const char *last = "";
+    for (size_t i = 0; i < n; i++) {
+        const PB(ElectionEvent) *event = event_at(fake, i);
+        if (strcmp(event->action, "lagged") == 0) {
+            memset(tokens, 0, ELECTIONS * sizeof tokens[0]);
+        } else if (strcmp(event->action, "complete") != 0) {
+            tokens[strtoul(event->election, NULL, 10)] =
+                strcmp(event->action, "resigned") == 0 ? 0 : event->token;
+        }
+        last = event->id[0] != '\0' ? event->id : last;
+    }
+    return last;
+}
+
+static void a_stream_can_end_after_any_event(void **state)
+{
+    struct fixture *fx = *state;
+    char names[ELECTIONS][4];
+    uint64_t expected[ELECTIONS] = {0};
+    struct fake_exchange *quick = observe(fx, (struct wish){.kind = "default"});
+    answer_page(fx, NULL, 0, false);
+    exchange_leave(quick);
+    for (unsigned i = 0; i < ELECTIONS; i++) {
+        snprintf(names[i], sizeof names[i], "%u", i);
+        tell(fx, ACTION_ELECTED, names[i], "a", expected[i] = 1);
+    }
+    /* The client reads slowly, so a change arrives within its snapshot. It then lags, and gets a second one. */
+    struct fake_exchange *slow = observe(fx, (struct wish){.kind = "default"});
+    slow->waiting = 10000;
+    fixture_advance_ms(fx, 1);
+    tell(fx, ACTION_HANDED_OVER, names[0], "b", expected[0] = 2);
+    assert_string_equal(told_from(slow, grpc_message_count(slow) - 1), "handed_over 0 b 2");
+    assert_true(grpc_message_count(slow) < ELECTIONS);
+    slow->waiting = 0;
+    fixture_advance_ms(fx, 30);
+    slow->waiting = EXCHANGE_HIGH_BYTES;
+    for (unsigned i = 0; i < 4; i++) {
+        tell(fx, ACTION_HANDED_OVER, names[1], "b", expected[1] = 2 + i);
+    }
+    slow->waiting = 0;
+    for (unsigned i = 0; i < 3; i++) {
+        fixture_advance_ms(fx, 30);
+    }
+    assert_true(grpc_message_count(slow) > 2 * (size_t)ELECTIONS);
+    exchange_leave(slow);
+    for (unsigned i = 0; i < ELECTIONS; i += 2) {
+        tell(fx, ACTION_RESIGNED, names[i], i == 0 ? "b" : "a", expected[i]);
+        expected[i] = 0;
+    }
+    for (size_t n = 0; n <= grpc_message_count(slow); n++) {
+        uint64_t tokens[ELECTIONS] = {0};
+        struct fake_exchange *again = observe(fx, (struct wish){.last = apply(slow, n, tokens)});
+        for (unsigned i = 0; i < 3; i++) {
+            fixture_advance_ms(fx, 1);
+        }
+        (void)apply(again, grpc_message_count(again), tokens);
+        assert_memory_equal(tokens, expected, sizeof tokens);
+        exchange_leave(again);
+    }
+}
+
 static void a_store_that_cannot_tell_is_no_empty_present(void **state)
 {
     struct fixture *fx = *state;
@@ -406,6 +491,8 @@ int main(void)
         TEST(who_reads_too_slowly_has_lagged_and_gets_the_present_again),
         TEST(who_comes_back_is_told_what_it_missed),
         TEST(who_comes_back_with_what_nobody_knows_gets_the_present),
+        TEST(a_kind_that_cannot_be_resumed_begins_with_lagged),
+        TEST(a_stream_can_end_after_any_event),
         TEST(a_store_that_cannot_tell_is_no_empty_present),
         TEST(server_sent_events_say_the_same),
         TEST(a_short_path_is_the_stream_for_those_who_want_one),
