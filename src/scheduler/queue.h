@@ -139,8 +139,8 @@ void queue_withdraw_offers(struct scheduler *scheduler, const struct waiter_cand
 
 void queue_join(struct waiter *waiter);
 void queue_leave(struct waiter *waiter);
-/* Records the lease that replaced the waiter's own, so that the waiter does not preempt its successor. */
-void queue_set_successor(struct waiter *waiter, uint64_t token);
+/* Call for each lease that a former leader reads, so that it does not preempt its successor. */
+void queue_note_successor(struct waiter *waiter, const struct election_lease *lease);
 
 /*
  * A waiter's next store operation. The first matching case applies:

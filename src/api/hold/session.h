@@ -9,6 +9,8 @@
  *                   │  └─── lost ────┤             │ the client has stopped
  *                YIELDING ◄──── RESIGNING ◄──── PASSING ──taken──► CAMPAIGNING
  *
+ * A lease that expires during a store operation leads to CAMPAIGNING through EXPIRED.
+ *
  * A session can end in any state. Sessions do not share a lease. If two sessions campaign with the same
  * candidate name, one leads and the other waits.
  */
@@ -17,6 +19,12 @@
 #include "api/call/call.h"
 #include "api/hold/timing.h"
 #include "scheduler/waiter.h"
+
+/*
+ * The error with which a standby agent ends a gRPC stream. Its status is UNAVAILABLE, after which clients
+ * reconnect. EA_STANDBY would be FAILED_PRECONDITION.
+ */
+#define HOLD_STANDBY_OVER_GRPC EA_LEAVING
 
 enum session_state {
     SESSION_SILENT, /* Not campaigning, because the session is new or has had no heartbeat for a term. */
@@ -28,6 +36,7 @@ enum session_state {
     SESSION_PASSING,  /* The client has stopped, and the successor has until `deadline` to take the lease. */
     SESSION_RESIGNING,
     SESSION_YIELDING, /* Waiting until `deadline`, so that other candidates can campaign first. */
+    SESSION_EXPIRED,  /* `lost` has been sent, but a store operation for that lease is still in flight. */
     SESSION_STATES
 };
 

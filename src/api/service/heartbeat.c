@@ -1,8 +1,10 @@
 /* The Beat method: records a candidate's heartbeat in the store and returns the candidates that are alive. */
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "api/call/overload.h"
+#include "api/call/readiness.h"
 #include "api/codec/pb.h"
 #include "api/service/handlers.h"
 #include "base/mem.h"
@@ -45,14 +47,21 @@ static void leave_window(struct heartbeat_call *heartbeat, bool has_failed)
     }
 }
 
-static void respond(struct heartbeat_call *heartbeat)
+/* The store reports no error for a heartbeat, so an outage would look like an election without candidates. */
+static enum err check_result(const struct heartbeat_call *heartbeat, char reason[API_REASON_BYTES])
 {
-    struct api_call *call = heartbeat->call;
-    if (call == NULL) {
-        return;
+    const struct api_worker *worker = heartbeat->worker;
+    const struct election_heartbeat *request = &heartbeat->request;
+    if (!store_shard_is_up(worker->store, worker->index, request->kind, request->election) &&
+        readiness_check_store(worker->api, reason) != EA_OK) {
+        return EA_UNAVAILABLE;
     }
-    heartbeat->call = NULL;
-    loop_timer_stop(call->worker->loop, &heartbeat->timer);
+    snprintf(reason, API_REASON_BYTES, "store unavailable: the heartbeat was not confirmed; retry later");
+    return request->is_candidate && heartbeat->n == 0 ? EA_UNAVAILABLE : EA_OK;
+}
+
+static void respond_candidates(struct api_call *call, const struct heartbeat_call *heartbeat)
+{
     PB(LiveCandidates) out = GRPC__ELECTION_AGENT__V1__LIVE_CANDIDATES__INIT;
     PB(LiveCandidate) *rows = arena_alloc(call->arena, heartbeat->n * sizeof *rows + 1);
     out.candidates = arena_alloc(call->arena, heartbeat->n * sizeof(void *) + 1);
@@ -65,6 +74,22 @@ static void respond(struct heartbeat_call *heartbeat)
         out.candidates[i] = &rows[i];
     }
     call_respond(call, &out.base);
+}
+
+static void respond(struct heartbeat_call *heartbeat)
+{
+    struct api_call *call = heartbeat->call;
+    char reason[API_REASON_BYTES];
+    if (call == NULL) {
+        return;
+    }
+    heartbeat->call = NULL;
+    loop_timer_stop(call->worker->loop, &heartbeat->timer);
+    if (check_result(heartbeat, reason) == EA_OK) {
+        respond_candidates(call, heartbeat);
+    } else {
+        call_fail(call, EA_UNAVAILABLE, str_of(reason));
+    }
     leave_window(heartbeat, heartbeat->n == 0);
 }
 

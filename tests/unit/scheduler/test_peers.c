@@ -259,6 +259,29 @@ static void a_dead_agent_delays_the_next_waiter_briefly(void **state)
     assert_true(worse->elected);
 }
 
+static void a_target_that_wins_by_a_campaign_has_won_by_the_handover(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    const struct candidate *target = wait_at(0, "target", 9);
+    (void)begin(1, "target", 1, 1000);
+    leader_sends(OP_RESIGN, 0);
+    run_ms(20);
+    assert_true(target->elected && target->waiter.won_by_handover);
+}
+
+static void a_former_leader_defers_only_until_the_next_vacancy(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    struct candidate *former = wait_at(1, "former", 0);
+    former->waiter.has_stepped_down = true;
+    run_ms(1000);
+    assert_int_equal(former->waiter.successor_token, leader_sends(OP_RENEW, 0).lease.token);
+    leader_sends(OP_RESIGN, 0);
+    leader_sends(OP_CAMPAIGN, 0);
+    run_ms(100);
+    assert_true(successor_is("former", (struct election_options){0}));
+}
+
 static int64_t event_delay_ms;
 
 static int64_t get_event_delay_ms(struct store *store)
@@ -572,6 +595,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_resignation_leaves_the_best_waiter_time_to_notice_it),
         TEST(a_vacancy_goes_to_the_best_waiter_at_any_agent),
+        TEST(a_target_that_wins_by_a_campaign_has_won_by_the_handover),
+        TEST(a_former_leader_defers_only_until_the_next_vacancy),
         TEST(the_order_also_holds_after_a_lock_delay),
         TEST(a_dead_agent_delays_the_next_waiter_briefly),
         TEST(a_waiter_that_has_left_neither_delays_nor_preempts),

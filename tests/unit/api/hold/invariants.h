@@ -34,9 +34,9 @@ static inline const char *hold_session_check(const struct hold_session *session)
          "the registration as leader does not match the state"},
         {(session->operation != NULL) == (is_campaigning || session->is_busy),
          "a store operation is leaked or missing"},
-        {armed != session->is_busy ||
+        {armed == (!session->is_busy || (hold_state_is_in(state, leads) && !session->call->is_bidi)) ||
              hold_state_is_in(state, SM_TO(SESSION_CAMPAIGNING) | SM_TO(SESSION_SILENT)),
-         "not exactly one of the timer and a store operation is pending"},
+         "the timer does not match the state"},
         {session->ending == ENDING_NONE || session->is_busy ||
              hold_state_is_in(state, SM_TO(SESSION_PASSING)) ||
              (is_campaigning && session->waiter.is_leaving),

@@ -85,6 +85,80 @@ static bool looks_at_the_time(const struct fixture *fx)
     return wheel_started(&session->timer.entry);
 }
 
+static bool has_received(struct fake_exchange *fake, const char *text)
+{
+    return fake->body.n > 0 && memmem(fake->body.p, fake->body.n, text, strlen(text)) != NULL;
+}
+
+static void an_http_client_is_told_on_time_while_the_store_is_silent(void **state)
+{
+    static const enum err results[] = {EA_OK, EA_UNAVAILABLE, EA_HELD};
+    struct fixture *fx = *state;
+    for (size_t i = 0; i < 2 * ARRAY_LENGTH(results); i++) {
+        bool leaves = i % 2 == 1;
+        struct fake_exchange *a = lead_rest(fx, 1);
+        fixture_advance_ms(fx, TERM / 3);
+        fixture_advance_ms(fx, 2 * TERM / 3 - 100);
+        assert_false(has_received(a, "event: lost"));
+        fixture_advance_ms(fx, 100);
+        assert_true(has_received(a, "RENEWAL_FAILED"));
+        assert_false(looks_at_the_time(fx));
+        if (leaves) {
+            exchange_leave(a);
+        }
+        decide(fx, OP_RENEW, results[i / 2], "a", 1);
+        assert_false(has_received(a, "event: renewed"));
+        if (!leaves) {
+            decide(fx, OP_GET, EA_OK, "b", 2);
+            assert_true(has_received(a, "event: standing"));
+            exchange_leave(a);
+        }
+        assert_true(list_is_empty(&fx->worker->holds) && fx->store.n == 0);
+    }
+}
+
+static void only_a_leader_that_was_handed_over_defers_to_its_successor(void **state)
+{
+    static const struct {
+        enum election_action event; /* Arrives before the renewal fails. ACTION_COUNT means none. */
+        int64_t failure_delay_ms;
+        enum err err;
+        bool defers;
+    } rows[] = {
+        {ACTION_HANDED_OVER, 0, EA_HELD, true}, {ACTION_COUNT, 0, EA_HELD, true},
+        {ACTION_RESIGNED, 0, EA_HELD, false},   {ACTION_ELECTED, 0, EA_HELD, false},
+        {ACTION_COUNT, TERM, EA_HELD, false},   {ACTION_COUNT, 0, EA_NOT_FOUND, false},
+    };
+    struct fixture *fx = *state;
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct fake_exchange *a = lead_grpc(fx, 1);
+        const struct waiter *waiter =
+            &CONTAINER_OF(fx->worker->holds.next, struct hold_session, worker_link)->waiter;
+        if (rows[i].event != ACTION_COUNT) {
+            api_event(fx->api, &(struct election_event){.action = rows[i].event,
+                                                        .kind = STR("default"),
+                                                        .election = STR("e"),
+                                                        .token = rows[i].event == ACTION_RESIGNED ? 1 : 2});
+        }
+        fixture_advance_ms(fx, TERM / 2);
+        fixture_advance_ms(fx, rows[i].failure_delay_ms);
+        decide(fx, OP_RENEW, rows[i].err, "b", 2);
+        /* The own lease can still be reported, and then the successor's two. */
+        for (uint64_t token = 1; token <= 5; token++) {
+            heartbeat(a, token, false);
+            decide(fx, OP_GET, EA_OK, token == 1 ? "a" : token == 4 ? "c" : "b", token);
+            assert_int_equal(waiter->successor_token == token, rows[i].defers && (token == 2 || token == 3));
+            fixture_advance_ms(fx, TERM - 1);
+            while (fx->store.n == 0) {
+                heartbeat(a, token, false);
+                fixture_advance_ms(fx, 1000);
+            }
+        }
+        exchange_leave(a);
+        decide(fx, OP_GET, EA_OK, "b", 5);
+    }
+}
+
 static void what_is_overdue_waits_for_the_store_in_peace(void **state)
 {
     struct fixture *fx = *state;
@@ -604,6 +678,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_namesake_is_waited_for),
+        TEST(an_http_client_is_told_on_time_while_the_store_is_silent),
+        TEST(only_a_leader_that_was_handed_over_defers_to_its_successor),
         TEST(what_is_overdue_waits_for_the_store_in_peace),
         TEST(what_is_left_to_a_better_one_is_left_to_nobody_else),
         TEST(a_leader_that_says_that_it_leaves_has_resigned),

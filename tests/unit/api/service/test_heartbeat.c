@@ -96,6 +96,35 @@ static void a_server_that_hangs_keeps_nobody_waiting(void **state)
     sign.done(sign.user);
 }
 
+static void a_heartbeat_that_no_server_confirms_is_an_error(void **state)
+{
+    struct fixture *fx = *state;
+    keep(fx);
+    for (int is_silent = 0; is_silent < 2; is_silent++) {
+        struct fake_exchange *response = heartbeat(fx, "{\"candidate\":\"a\",\"live\":1000}");
+        fixture_advance_ms(fx, is_silent ? 250 : 0);
+        sign.done(sign.user);
+        assert_int_equal(response->status, 412);
+    }
+}
+
+static bool shard_is_up(struct store *store, unsigned worker, struct str kind, struct str election)
+{
+    return true;
+}
+
+static void the_outage_of_another_shard_does_not_matter(void **state)
+{
+    struct fixture *fx = *state;
+    keep(fx);
+    keeping.shard_is_up = shard_is_up;
+    fx->store.status.state = STORE_DOWN;
+    struct fake_exchange *response = heartbeat(fx, "{\"candidate\":\"a\",\"live\":1000}");
+    sign.seen(sign.user, STR("a"), 1, 0);
+    sign.done(sign.user);
+    assert_int_equal(response->status, 200);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -106,6 +135,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(of_several_servers_the_one_that_heard_last_is_right, fixture_setup,
                                         fixture_teardown),
         cmocka_unit_test_setup_teardown(a_server_that_hangs_keeps_nobody_waiting, fixture_setup,
+                                        fixture_teardown),
+        cmocka_unit_test_setup_teardown(a_heartbeat_that_no_server_confirms_is_an_error, fixture_setup,
+                                        fixture_teardown),
+        cmocka_unit_test_setup_teardown(the_outage_of_another_shard_does_not_matter, fixture_setup,
                                         fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
