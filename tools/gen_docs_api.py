@@ -259,6 +259,11 @@ def method_operation(api: Api, method: Method, path: str, schemas: Node) -> Node
     responses = {"200": success_response(api, method, schemas), "default": ref("Other", "responses")}
     responses |= {str(api.errors[e][0]): ref(e, "responses") for e in COMMON_ERRORS}
     responses |= {str(api.errors[e][0]): error_response(f"`{e}`: {text}") for e, text in method.errors.items()}
+    if path == "/elections/{kind}/events":
+        # Generated clients accept only JSON if any response has that type. On this path, that would select GetElection.
+        errors = {str(api.errors[e][0]): f"`{e}`: {api.errors[e][1]}." for e in COMMON_ERRORS} | {"default": "Another error."}
+        responses |= {status: {"description": response.get("description") or errors[status]}
+                      for status, response in responses.items() if status != "200"}
     return operation | {"responses": dict(sorted(responses.items()))}
 
 

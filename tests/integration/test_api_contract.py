@@ -1,4 +1,6 @@
 """The API as its reference describes it: examples, error codes, options, checkpoints and metadata."""
+import contextlib
+import http.client
 import json
 import re
 import subprocess
@@ -46,6 +48,26 @@ def test_openapi_declares_authentication(agent):
     assert api["components"]["securitySchemes"]["bearer"]["scheme"] == "bearer" and {"bearer": []} in api["security"]
     public = {path for path, item in api["paths"].items() for operation in item.values() if "401" not in operation["responses"]}
     assert public == {"/livez", "/readyz", "/", "/web/{file}"}
+
+
+def test_a_generated_client_can_call_every_operation(agent):
+    """OpenAPI Generator sends `Accept: application/json` if any response of the operation has that type."""
+    api = yaml.safe_load(agent.http("GET", "/openapi.yaml")[2])
+    values = {"kind": "default", "election": "job", "group": "orders", "namespace": "default", "deployment": "web", "file": "main.js"}
+    operations = [(path, verb.upper(), operation) for path, item in api["paths"].items() for verb, operation in item.items()]
+    for path, verb, operation in sorted(operations, key=lambda row: row[2]["operationId"] == "setStatus"):
+        responses = [api["components"]["responses"][r["$ref"].split("/")[-1]] if "$ref" in r else r for r in operation["responses"].values()]
+        types = [name for response in responses for name in response.get("content", {})]
+        agent.json("PUT", "/election/job", {"leader": "node-1", "term": 60000})
+        token = agent.json("GET", "/election/job")[1]["token"]
+        agent.json("PUT", "/elections/default/job/checkpoint", {"leader": "node-1", "value": "x"})
+        example = operation.get("requestBody", {}).get("content", {}).get("application/json", {}).get("example")
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", agent.http_port, timeout=60)) as connection:
+            connection.request(verb, path.format(**values), example and json.dumps(example).replace("1790000000000001", token),
+                               {"Accept": "application/json" if "application/json" in types else types[0]})
+            response = connection.getresponse()
+        assert response.status == (501 if path.startswith("/kube/") else 200), operation["operationId"]
+        assert path.startswith("/web/") or response.headers.get_content_type() in operation["responses"]["200"]["content"], operation["operationId"]
 
 
 def test_errors_have_codes(agent):
