@@ -476,7 +476,9 @@ def test_standby_stops_long_lived_calls_from_leading(site, clock):
         assert site.root("GET", f"/election/{protocol}-drain")["leader"] != "new"
         assert "elected" not in calls["follower"].actions() + calls["observer"].actions()
         assert not any(response.get("elected") for response in calls["waiter"].responses)
+    assert (opened["grpc"]["leader"].end(), opened["grpc"]["follower"].end()) == ("LEAVING", "LEAVING")
     assert site.root("PUT", "/status", {"state": "active"}) == {}
+    site.client("grpc", "candidate").start("Hold", election="grpc", candidate="follower", term=LONG)
     clock.advance(2)
     for calls in opened.values():
         calls["observer"].wait("elected")

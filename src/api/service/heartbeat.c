@@ -15,6 +15,8 @@
 
 /* How long to wait for a slow store server before responding with the candidates found so far. */
 #define RESPONSE_TIMEOUT_MS 250
+/* The same while no server has confirmed the caller's own heartbeat. Clients wait for 3 s. */
+#define CONFIRM_TIMEOUT_MS 2000
 
 struct heartbeat_row {
     char name[NAME_BYTES_MAX + 1];
@@ -32,6 +34,8 @@ struct heartbeat_call {
     struct election_heartbeat request; /* Its strings belong to the call. */
     struct admission_ticket ticket;
     bool is_in_window;
+    bool is_done; /* Every server has responded or failed. */
+    struct mono sent;
     struct loop_timer timer;
     struct heartbeat_row *live;
     size_t n;
@@ -47,6 +51,15 @@ static void leave_window(struct heartbeat_call *heartbeat, bool has_failed)
     }
 }
 
+/* A server that records a candidate's heartbeat also lists it, unless it is already older than `live`. */
+static bool is_unconfirmed(const struct heartbeat_call *heartbeat)
+{
+    const struct election_heartbeat *request = &heartbeat->request;
+    return request->is_candidate && heartbeat->n == 0 &&
+           (!heartbeat->is_done ||
+            mono_sub(loop_refresh(heartbeat->worker->loop), heartbeat->sent) < request->max_age_us);
+}
+
 /* The store reports no error for a heartbeat, so an outage would look like an election without candidates. */
 static enum err check_result(const struct heartbeat_call *heartbeat, char reason[API_REASON_BYTES])
 {
@@ -57,7 +70,7 @@ static enum err check_result(const struct heartbeat_call *heartbeat, char reason
         return EA_UNAVAILABLE;
     }
     snprintf(reason, API_REASON_BYTES, "store unavailable: the heartbeat was not confirmed; retry later");
-    return request->is_candidate && heartbeat->n == 0 ? EA_UNAVAILABLE : EA_OK;
+    return is_unconfirmed(heartbeat) ? EA_UNAVAILABLE : EA_OK;
 }
 
 static void respond_candidates(struct api_call *call, const struct heartbeat_call *heartbeat)
@@ -95,7 +108,13 @@ static void respond(struct heartbeat_call *heartbeat)
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    respond(CONTAINER_OF(timer, struct heartbeat_call, timer));
+    struct heartbeat_call *heartbeat = CONTAINER_OF(timer, struct heartbeat_call, timer);
+    if (is_unconfirmed(heartbeat) &&
+        mono_before(loop_now(loop), mono_add_ms(heartbeat->sent, CONFIRM_TIMEOUT_MS))) {
+        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), RESPONSE_TIMEOUT_MS));
+    } else {
+        respond(heartbeat);
+    }
 }
 
 /*
@@ -129,6 +148,7 @@ static void on_candidate(void *user, struct str candidate, int32_t priority, int
 static void on_done(void *user)
 {
     struct heartbeat_call *heartbeat = user;
+    heartbeat->is_done = true;
     respond(heartbeat);
     mem_free(heartbeat->live);
     mem_free(heartbeat);
@@ -139,6 +159,7 @@ static void on_admitted(struct admission_ticket *ticket)
     struct heartbeat_call *heartbeat = CONTAINER_OF(ticket, struct heartbeat_call, ticket);
     struct api_worker *worker = heartbeat->worker;
     heartbeat->is_in_window = true;
+    heartbeat->sent = loop_now(worker->loop);
     loop_timer_start(worker->loop, &heartbeat->timer,
                      mono_add_ms(loop_now(worker->loop), RESPONSE_TIMEOUT_MS));
     store_heartbeat(worker->store, worker->index, &heartbeat->request);

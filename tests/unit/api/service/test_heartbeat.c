@@ -98,13 +98,26 @@ static void a_server_that_hangs_keeps_nobody_waiting(void **state)
 
 static void a_heartbeat_that_no_server_confirms_is_an_error(void **state)
 {
+    static const struct {
+        int64_t delay_ms;
+        bool is_listed;
+        int status;
+    } rows[] = {
+        {0, false, 412},
+        {2000, true, 412},
+        {1750, true, 200},  /* A slow store is not an outage. */
+        {1000, false, 200}, /* The heartbeat can be older than `live` by now. */
+    };
     struct fixture *fx = *state;
     keep(fx);
-    for (int is_silent = 0; is_silent < 2; is_silent++) {
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct fake_exchange *response = heartbeat(fx, "{\"candidate\":\"a\",\"live\":1000}");
-        fixture_advance_ms(fx, is_silent ? 250 : 0);
+        fixture_advance_ms(fx, rows[i].delay_ms);
+        if (rows[i].is_listed) {
+            sign.seen(sign.user, STR("a"), 1, 0);
+        }
         sign.done(sign.user);
-        assert_int_equal(response->status, 412);
+        assert_int_equal(response->status, rows[i].status);
     }
 }
 
