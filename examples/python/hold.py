@@ -47,7 +47,7 @@ class Candidate:
 
     def requests(self, outbox: queue.SimpleQueue) -> Iterator:
         """Each heartbeat carries its local send time. Responses echo it, and expires_in counts from it."""
-        token = self.until and self.token
+        token = self.token if self.until > now() else 0  # a standby agent rejects every attempt to resume
         yield pb.HoldRequest(election=self.election, candidate=self.me, term=TERM_MS, token=token, heartbeat=now())
         while True:
             try:
