@@ -122,6 +122,8 @@ struct mono queue_yields_until(const struct waiter *waiter);
 
 void queue_wake(struct waiter *waiter);
 void queue_notify(struct waiter *leader, enum waiter_notice notice);
+/* Notifies each local leader that this waiter should replace. */
+void queue_challenge_leaders(const struct waiter *waiter);
 /*
  * Offers the lease with this fencing token to `successor`, and wakes it. If `version` is nonzero, the offer
  * fails once a renewal has changed the lease's version.

@@ -269,6 +269,36 @@ static void a_target_that_wins_by_a_campaign_has_won_by_the_handover(void **stat
     assert_true(target->elected && target->waiter.won_by_handover);
 }
 
+static void a_handover_is_announced_before_it_drains_a_local_leader(void **state)
+{
+    struct candidate *leader = wait_at(0, "leader", 1);
+    struct succession_challenger challenger;
+    succession_lead(&leader->waiter, leader->request.lease.token);
+    world.agents[0].standby = true; /* This delays the announcement. */
+    (void)begin(0, "target", 1, 5000);
+    assert_false(succession_find_challenger(&leader->waiter, &challenger));
+    world.agents[0].standby = false;
+    run_ms(1000);
+    assert_true(succession_find_challenger(&leader->waiter, &challenger) && challenger.is_handover);
+    succession_end(&leader->waiter);
+}
+
+static void a_former_leader_waits_for_the_target_of_a_pending_handover(void **state)
+{
+    for (unsigned agent = 0; agent < AGENTS; agent++) {
+        setup(state);
+        leader_sends(OP_CAMPAIGN, 0);
+        (void)begin(agent, "target", 1, 5000);
+        struct candidate *former = wait_at(0, "former", 0);
+        former->waiter.has_stepped_down = true;
+        queue_note_successor(&former->waiter, &(struct election_lease){.leader = STR("other"), .token = 7});
+        queue_note_successor(&former->waiter, &(struct election_lease){.leader = STR("target"), .token = 8});
+        queue_note_successor(&former->waiter, &(struct election_lease){.leader = STR("other"), .token = 9});
+        assert_int_equal(former->waiter.successor_token, 8);
+        teardown(state);
+    }
+}
+
 static void a_former_leader_defers_only_until_the_next_vacancy(void **state)
 {
     leader_sends(OP_CAMPAIGN, 0);
@@ -596,6 +626,8 @@ int main(void)
         cmocka_unit_test(a_resignation_leaves_the_best_waiter_time_to_notice_it),
         TEST(a_vacancy_goes_to_the_best_waiter_at_any_agent),
         TEST(a_target_that_wins_by_a_campaign_has_won_by_the_handover),
+        TEST(a_handover_is_announced_before_it_drains_a_local_leader),
+        cmocka_unit_test(a_former_leader_waits_for_the_target_of_a_pending_handover),
         TEST(a_former_leader_defers_only_until_the_next_vacancy),
         TEST(the_order_also_holds_after_a_lock_delay),
         TEST(a_dead_agent_delays_the_next_waiter_briefly),
