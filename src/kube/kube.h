@@ -95,6 +95,8 @@ struct loop *kube_loop(const struct kube *kube);
 
 /* Returns the head of the client's pod lists in progress, which pods/pod_list.c maintains. */
 struct list *kube_pod_lists(struct kube *kube);
+/* Returns the head of the queries that have not found their Deployment yet, which pods/pods.c maintains. */
+struct list *kube_pod_lookups(struct kube *kube);
 
 /* Returns true if the latest reads or the latest writes have all failed. Requires shares_backoff. */
 bool kube_is_failing(const struct kube *kube);

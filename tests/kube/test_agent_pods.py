@@ -3,6 +3,7 @@ import concurrent.futures
 import json
 import re
 import threading
+import time
 
 import grpc
 import pytest
@@ -117,6 +118,20 @@ def test_simultaneous_calls_share_lists_and_none_gets_a_stale_result(kube, agent
         gate.wait()
         assert len(names(first.result()[1])) == 3
     assert kube.asked(verb="list", resource="pods") < 10
+
+
+@pytest.mark.thorough
+def test_a_burst_starts_eight_lookups_and_the_others_wait_for_a_limited_time(kube, agents):
+    rolling_update(kube)
+    agent = agents(kube)
+    gate = threading.Barrier(12)
+    stuck = kube.fault(verb="get", resource="deployments", barrier=gate)
+    began = time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor(12) as pool:
+        calls = [pool.submit(agent.json, "GET", "/kube/default/web/pods") for _ in range(12)]
+        wait_for(lambda: stuck.hits > 8, "the waiting lookups")
+        assert time.monotonic() - began > 0.9
+        assert [call.result()[0] for call in calls] == [200] * 12
 
 
 def test_pods_of_a_deployment_with_an_overlapping_selector_are_omitted(kube_servers, agents):

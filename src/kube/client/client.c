@@ -219,6 +219,7 @@ enum err kube_open(struct kube **out, const struct kube_options *options, struct
     kube->loop = options->loop;
     kube->ca_fd = -1;
     list_init(&kube->pod_lists);
+    list_init(&kube->pod_lookups);
     kube->backoff.enabled = options->shares_backoff;
     kube->user_agent = mem_text(str_of(options->user_agent != NULL ? options->user_agent : "election-agent"));
     enum err err = kube_access_load(&kube->access, options, error);
@@ -304,4 +305,9 @@ struct loop *kube_loop(const struct kube *kube)
 struct list *kube_pod_lists(struct kube *kube)
 {
     return &kube->pod_lists;
+}
+
+struct list *kube_pod_lookups(struct kube *kube)
+{
+    return &kube->pod_lookups;
 }

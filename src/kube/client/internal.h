@@ -83,6 +83,7 @@ struct kube {
     struct kube_retirement retirement;
     struct kube_transfer *transfers;
     struct list pod_lists;
+    struct list pod_lookups;
     unsigned handles; /* The number of open libuv handles. The client is freed after the last one closes. */
     bool closing;
     struct loop_task close_task;

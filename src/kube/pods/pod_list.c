@@ -10,11 +10,7 @@
 
 #define STATUS_GONE  410
 #define ATTEMPTS_MAX 5
-/*
- * A list normally starts when the previous list of the same pods ends. That one may be slow or stuck, so a
- * request waits for at most this long, and for at most a quarter of its time.
- */
-#define WAIT_MAX_US INT64_C(1000000)
+#define WAIT_MAX_US  INT64_C(1000000)
 
 struct pod_list {
     struct kube *kube;
@@ -256,6 +252,12 @@ static struct pod_list *add_list(struct kube *kube, const char *ns, const char *
     return list;
 }
 
+struct mono pod_list_wait_limit(struct mono now, struct mono deadline)
+{
+    int64_t wait_us = mono_sub(deadline, now) / 4;
+    return mono_add_us(now, wait_us < WAIT_MAX_US ? wait_us : WAIT_MAX_US);
+}
+
 void pod_list_join(struct kube *kube, struct pod_list_request *request, const char *ns, const char *selector)
 {
     struct pod_list *list = find(kube, ns, selector, false);
@@ -268,9 +270,8 @@ void pod_list_join(struct kube *kube, struct pod_list_request *request, const ch
         start(list);
         return;
     }
-    struct mono now = loop_now(kube_loop(kube));
-    int64_t wait_us = mono_sub(request->deadline, now) / 4;
+    /* The list normally starts earlier, when the previous one ends. */
     list->start_at =
-        mono_min(list->start_at, mono_add_us(now, wait_us < WAIT_MAX_US ? wait_us : WAIT_MAX_US));
+        mono_min(list->start_at, pod_list_wait_limit(loop_now(kube_loop(kube)), request->deadline));
     loop_timer_start(kube_loop(kube), &list->start_timer, list->start_at);
 }

@@ -34,6 +34,12 @@ struct pod_list_request {
     struct loop_timer timer;
 };
 
+/*
+ * Returns the time until which a query may wait for others. They may be slow or stuck, so it waits for at most
+ * 1 s, and for at most a quarter of its remaining time.
+ */
+struct mono pod_list_wait_limit(struct mono now, struct mono deadline);
+
 /* Copies `ns` and `selector`. */
 void pod_list_join(struct kube *kube, struct pod_list_request *request, const char *ns, const char *selector);
 

@@ -29,9 +29,18 @@
  * at once would delay election requests.
  */
 #define PODS_PER_ITERATION 128
+/*
+ * How many queries normally perform steps 1 and 2 at a time. Each needs its own connection, and the TLS
+ * handshakes of a whole burst would delay election requests.
+ */
+#define LOOKUPS_MAX 8
 
 struct kube_pods {
     struct kube_pods_query *query;
+    struct kube *kube;
+    struct list link;             /* In kube_pod_lookups(), until the Deployment is known. */
+    bool is_waiting;              /* True while the lookup waits for others. */
+    struct loop_timer wait_timer; /* Ends that wait. */
     struct kube_request request;
     void (*on_result)(struct kube_pods *state, json_t *object);
     struct pod_list_request list;
@@ -47,11 +56,13 @@ struct kube_pods {
 };
 
 static void get_deployment(struct kube_pods *s, const char *name);
+static void end_lookup(struct kube_pods *s);
 
 /* --- the result --- */
 
 static void free_state(struct kube_pods *s)
 {
+    end_lookup(s);
     json_decref(s->deployment);
     json_decref(s->pods);
     json_decref(s->replica_sets);
@@ -240,6 +251,7 @@ static void on_listed(struct pod_list_request *request, const struct pod_list_re
 static void on_deployment(struct kube_pods *s, json_t *deployment)
 {
     struct error error = ERROR_NONE;
+    end_lookup(s);
     s->deployment = workload_trim(WORKLOAD_DEPLOYMENT, deployment);
     if (s->deployment == NULL) {
         fail(s, error_set(&error, EA_PROTOCOL, "the Deployment has no name"), &error);
@@ -260,6 +272,46 @@ static void get_deployment(struct kube_pods *s, const char *name)
     get_object(s, "get deployments", "/apis/apps/v1", "deployments", name, on_deployment);
 }
 
+/* --- limiting the lookups of Deployments --- */
+
+static void begin_lookup(struct kube_pods *s)
+{
+    const struct kube_pods_query *query = s->query;
+    s->is_waiting = false;
+    loop_timer_stop(kube_loop(s->kube), &s->wait_timer);
+    if (query->pod_name != NULL && query->pod_name[0] != '\0') {
+        get_object(s, "get pods", "/api/v1", "pods", query->pod_name, on_pod);
+    } else {
+        get_deployment(s, query->deployment);
+    }
+}
+
+static void on_wait_timer(struct loop *loop, struct loop_timer *timer)
+{
+    begin_lookup(CONTAINER_OF(timer, struct kube_pods, wait_timer));
+}
+
+static void begin_oldest_lookups(struct kube *kube)
+{
+    const struct list *all = kube_pod_lookups(kube);
+    struct list *at = all->next;
+    for (unsigned i = 0; i < LOOKUPS_MAX && at != all; i++, at = at->next) {
+        struct kube_pods *s = CONTAINER_OF(at, struct kube_pods, link);
+        if (s->is_waiting) {
+            begin_lookup(s);
+        }
+    }
+}
+
+static void end_lookup(struct kube_pods *s)
+{
+    if (!list_is_empty(&s->link)) {
+        list_remove(&s->link);
+        loop_timer_stop(kube_loop(s->kube), &s->wait_timer);
+        begin_oldest_lookups(s->kube);
+    }
+}
+
 /* --- starting and canceling --- */
 
 static void run_start(struct loop *loop, struct loop_task *task)
@@ -272,11 +324,11 @@ static void run_start(struct loop *loop, struct loop_task *task)
         return;
     }
     if (query->cache == NULL || !cache_get_view(query->cache, query->ns, &view)) {
-        if (query->pod_name != NULL && query->pod_name[0] != '\0') {
-            get_object(s, "get pods", "/api/v1", "pods", query->pod_name, on_pod);
-        } else {
-            get_deployment(s, query->deployment);
-        }
+        s->is_waiting = true;
+        s->wait_timer.fire = on_wait_timer;
+        loop_timer_start(loop, &s->wait_timer, pod_list_wait_limit(loop_now(loop), query->deadline));
+        list_insert(kube_pod_lookups(s->kube), &s->link);
+        begin_oldest_lookups(s->kube);
         return;
     }
     struct error error = ERROR_NONE;
@@ -306,6 +358,8 @@ void kube_pods_find(struct kube_pods_query *query)
     struct kube_pods *s = mem_zalloc(sizeof *s);
     assert(query->state == NULL && query->done != NULL);
     s->query = query;
+    s->kube = query->kube;
+    list_init(&s->link);
     s->task.run = run_start;
     query->state = s;
     query->pods = NULL;

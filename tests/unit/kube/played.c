@@ -16,6 +16,7 @@ static struct {
     char path[KUBE_PATH_BYTES * 2];
     unsigned requests;
     struct list pod_lists;
+    struct list pod_lookups;
 } played;
 
 /* --- what the client would do --- */
@@ -57,6 +58,11 @@ struct loop *kube_loop(const struct kube *kube)
 struct list *kube_pod_lists(struct kube *kube)
 {
     return &played.pod_lists;
+}
+
+struct list *kube_pod_lookups(struct kube *kube)
+{
+    return &played.pod_lookups;
 }
 
 /* --- what the test does --- */
@@ -145,6 +151,7 @@ int played_set_up(void **state)
     log_set_level(LOG_FATAL);
     clock_fake_init(&played.clock);
     list_init(&played.pod_lists);
+    list_init(&played.pod_lookups);
     return loop_new(&played.loop, &(struct loop_options){.clock = &played.clock.clock, .seed = 1}, NULL) ==
                    EA_OK
                ? 0
