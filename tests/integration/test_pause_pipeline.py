@@ -203,7 +203,8 @@ def test_short_locks_do_not_keep_the_command_from_starting(agent: Agent, start: 
     done = threading.Event()
     (thread := threading.Thread(target=take_locks)).start()
     try:
-        command = shows(pause(start, agent, "--all", *MIGRATE), "migrating")
+        wait_for(lambda: agent.json("GET", "/elections/default")[1].get("leaders"), "the first lock")
+        command = shows(pause(start, agent, "--all", "--wait=30s", *MIGRATE), "migrating")
         assert finish(command) == WORK_RAN and re.search(r"may have run during the pause: order-\d+", command.output)
     finally:
         done.set()
