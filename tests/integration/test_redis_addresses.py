@@ -63,6 +63,23 @@ def test_primaries_that_list_their_former_addresses(agents, servers, clock, requ
         assert process.ready()
 
 
+@pytest.mark.thorough
+def test_a_replica_takes_the_address_of_a_primary(agents, servers, clock):  # noqa: F811
+    nodes = make_cluster(servers, 3, "--appendonly", "yes", spares=1)
+    moved, replica = nodes[1], nodes[3]
+    agent = agents(**on_clusters([nodes[:1]], **PATIENT)).start()
+    tokens = lead(agent, nodes, [moved])
+    (election, token), = tokens.items()
+    moved.shut_down()
+    replica.shut_down()
+    replica.port, moved.port = moved.port, moved.pick_port()
+    replica.start()
+    clock.wait_for(lambda: says(agent, "server is a replica"), "the connection to the replica")
+    clock.advance(2)
+    moved.start()
+    clock.wait_for(lambda: clock.call(extend, agent, election, "a", TERM, token=token)[0] == 200, "a renewal", 40)
+
+
 def test_a_primary_without_an_address_affects_only_its_slots(agents, servers, clock):  # noqa: F811
     nodes = make_cluster(servers, 3)
     agent = agents(**on_clusters([nodes[:1]], **PATIENT)).start()
