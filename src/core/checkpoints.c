@@ -39,6 +39,12 @@ static bool is_job_record(struct str text)
             (contains(text, "\"invoked_at\":") && contains(text, "\"finished_at\":")));
 }
 
+/* Undoing the record of a finished attempt would lose its result, so that a job that has succeeded runs again. */
+static bool may_undo(struct str text)
+{
+    return !is_job_record(text) || contains(text, "\"result\":\"running\"");
+}
+
 int64_t checkpoint_kept_ms(struct str text)
 {
     return is_job_record(text) ? JOB_RECORD_KEPT_MS : CHECKPOINT_KEPT_MS;
@@ -160,7 +166,7 @@ bool checkpoints_settle(struct checkpoints *table, const struct election_request
     if (entry == NULL || entry->writer != request) {
         return false;
     }
-    if (request->err == EA_OK) {
+    if (request->err == EA_OK || !may_undo(entry->text)) {
         make_final(entry);
         return false;
     }

@@ -43,8 +43,8 @@ void checkpoints_expire(struct checkpoints *table, struct wall now,
 enum err checkpoints_set(struct checkpoints *table, struct election_request *request, struct wall now);
 /*
  * Call this when an OP_SET_CHECKPOINT request completes. If it has failed after checkpoints_set(), its write is
- * undone, unless it has been read or replaced. The function then returns true and the restored checkpoint. If
- * there was none, `text` is empty and `written` is 0.
+ * undone, unless it has been read or replaced, or is a job record without a running attempt. The function then
+ * returns true and the restored checkpoint. If there was none, `text` is empty and `written` is 0.
  */
 bool checkpoints_settle(struct checkpoints *table, const struct election_request *request, struct str *text,
                         struct wall *written);

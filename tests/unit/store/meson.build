@@ -13,7 +13,7 @@ foreach path : [
   name = path.replace('test_', '').replace('/', '_')
   test(
     'unit-store-' + name,
-    executable('test_store_' + name, path + '.c', 'embedded/rig.c', dependencies: [store_embedded_dep, core_dep, net_dep, base_dep, cmocka_dep]),
+    executable('test_store_' + name, path + '.c', 'embedded/rig.c', dependencies: [store_embedded_dep, jobs_dep, core_dep, net_dep, base_dep, cmocka_dep]),
     suite: 'unit',
     protocol: 'exitcode',
     timeout: 120,

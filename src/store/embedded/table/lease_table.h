@@ -172,8 +172,8 @@ void lease_table_restore_options(struct lease_table *table, const struct stored_
 void lease_table_restore_attachment(struct lease_table *table, const struct stored_attachment *attachment);
 
 /*
- * Call this when an OP_SET_CHECKPOINT request completes. If it has failed, the previous checkpoint returns, unless
- * a client has read the new one. A job's record would otherwise count an attempt that never started.
+ * Call this when an OP_SET_CHECKPOINT request completes. If it has failed, the previous checkpoint can return (see
+ * checkpoints_settle()). A job's record would otherwise count an attempt that never started.
  */
 void lease_table_settle_checkpoint(struct lease_table *table, const struct election_request *request);
 

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "jobs/record.h"
 #include "rig.h"
 
 /* A directory in place of the file makes every append fail. */
@@ -103,6 +104,31 @@ static void the_first_rejected_checkpoint_has_no_effect_either(void **state)
     rig_fini(&rig);
 }
 
+static void a_rejected_job_record_is_undone_only_if_it_starts_an_attempt(void **state)
+{
+    static const struct {
+        enum job_result result;
+        enum err expected;
+    } rows[] = {
+        {JOB_RESULT_RUNNING, EA_NOT_FOUND},
+        {JOB_RESULT_SUCCEEDED, EA_OK},
+        {JOB_RESULT_FAILED, EA_OK},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct rig rig;
+        char text[JOB_RECORD_BYTES];
+        open_blocked(&rig);
+        const struct job_record record = {.attempt = {.result = rows[i].result, .number = 1},
+                                          .due = clock_wall(&clock_system)};
+        job_record_format(&record, text);
+        assert_true(rig_op(&rig, OP_CAMPAIGN, "job", "a")->elected);
+        assert_int_equal(submit(&rig, OP_SET_CHECKPOINT, text, 0), EA_UNAVAILABLE);
+        unblock_and_restart(&rig);
+        assert_int_equal(submit(&rig, OP_GET_CHECKPOINT, "", 0), rows[i].expected);
+        rig_fini(&rig);
+    }
+}
+
 static void unwritten_entries_are_limited(void **state)
 {
     char metadata[METADATA_BYTES_MAX + 1] = "";
@@ -130,6 +156,7 @@ int main(void)
         cmocka_unit_test(only_requests_that_need_the_journal_fail),
         cmocka_unit_test(acknowledged_changes_are_kept_and_rejected_ones_have_no_effect),
         cmocka_unit_test(the_first_rejected_checkpoint_has_no_effect_either),
+        cmocka_unit_test(a_rejected_job_record_is_undone_only_if_it_starts_an_attempt),
         cmocka_unit_test(unwritten_entries_are_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
