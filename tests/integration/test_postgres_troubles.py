@@ -1,11 +1,14 @@
 """Failing notifications, old transactions and deleted rows, which must not stop elections."""
+import concurrent.futures
 import contextlib
+import os
+import signal
 import subprocess
 
 import pytest
 
 from harness.events import Events
-from harness.postgres import PgBouncer, program
+from harness.postgres import PgBouncer, Postgres, program
 from harness.program import wait_for
 from harness.replicated import Endpoint
 from harness.rest_calls import campaign, extend, resign, says
@@ -13,6 +16,7 @@ from test_postgres import LONG, on, prefix  # noqa: F401
 from test_postgres_clients import electctl, findings, job_runs
 from test_postgres_faults import primary  # noqa: F401
 from test_postgres_hosts import url_of
+from test_postgres_logged_epoch import replicate_synchronously
 
 FAILING, RESUMED = "PostgreSQL notifications fail", "PostgreSQL notifications work again"
 POLLING_ONLY = "election_agent_store_polling_only"
@@ -105,6 +109,22 @@ def test_an_unrelated_error_is_not_blamed_on_notifications(clock, on, censor):  
     clock.wait_for(lambda: campaign(agent, "job", "a", LONG)[1].get("elected"), "the recovery")
     clock.advance(10)
     assert not says(agent, "notifications fail") and agent.metric(POLLING_ONLY) == 0
+
+
+@pytest.mark.thorough
+def test_doctor_does_not_blame_permissions_for_a_stalled_commit(primary):  # noqa: F811
+    primary.sql("CREATE TABLE orders ()")
+    with Postgres(primary).start() as standby, concurrent.futures.ThreadPoolExecutor() as pool:
+        replicate_synchronously(primary)
+        receiver = int(standby.sql("SELECT pid FROM pg_stat_wal_receiver"))
+        os.kill(receiver, signal.SIGSTOP)
+        try:
+            pool.submit(primary.sql, "BEGIN; INSERT INTO orders DEFAULT VALUES; NOTIFY orders; COMMIT")
+            wait_for(lambda: primary.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'") == "1", "the commit")
+            report = findings(primary.url())
+        finally:
+            os.kill(receiver, signal.SIGCONT)
+    assert "another session's commit is slow" in report and "allow LISTEN" not in report, report
 
 
 # --- old transactions ---

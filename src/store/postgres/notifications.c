@@ -30,5 +30,9 @@ const char *pg_notifications_fix(const char *sqlstate)
     if (strcmp(sqlstate, "54000") == 0) {
         return "end the transaction of the listener that the server's log names";
     }
+    /* Commits that notify take turns, in all databases. */
+    if (strcmp(sqlstate, "55P03") == 0) {
+        return "another session's commit is slow, so check the synchronous standbys and the disk";
+    }
     return "allow LISTEN, NOTIFY and pg_notify() for this role, also in any proxy";
 }
