@@ -20,10 +20,10 @@ FORMER_IP = "127.0.0.2"
 class FormerAddress(Endpoint):
     """Makes `target` listen at the former address of `node`."""
 
-    def __init__(self, node, target):
+    def __init__(self, node, target, ip=FORMER_IP):
         self.target, self.sockets, self.flowing = target, [], threading.Event()
         self.flowing.set()
-        self.listener = socket.create_server((FORMER_IP, node.port))
+        self.listener = socket.create_server((ip, node.port))
         threading.Thread(target=self.accept, daemon=True).start()
 
 
@@ -33,6 +33,7 @@ def restart_with_a_new_address(clock, nodes, node):
     conf = node.directory / "nodes.conf"
     conf.write_text(re.sub(r" [\d.]*(:\S+ myself)", rf" {FORMER_IP}\1", conf.read_text()))
     node.start()
+    clock.wait_for(lambda: "loading:0" in node.call("INFO", "persistence").split(), "the data")
     clock.wait_for(lambda: all("cluster_state:ok" in one.call("CLUSTER", "INFO") for one in nodes), "the cluster")
 
 
@@ -64,16 +65,16 @@ def test_primaries_that_list_their_former_addresses(agents, servers, clock, requ
 
 
 @pytest.mark.thorough
-def test_a_replica_takes_the_address_of_a_primary(agents, servers, clock):  # noqa: F811
+def test_a_replica_takes_the_address_of_a_primary(agents, servers, clock, request):  # noqa: F811
     nodes = make_cluster(servers, 3, "--appendonly", "yes", spares=1)
     moved, replica = nodes[1], nodes[3]
     agent = agents(**on_clusters([nodes[:1]], **PATIENT)).start()
     tokens = lead(agent, nodes, [moved])
     (election, token), = tokens.items()
     moved.shut_down()
-    replica.shut_down()
-    replica.port, moved.port = moved.port, moved.pick_port()
-    replica.start()
+    # Only the client port leads to the replica. Otherwise the cluster may drop the address before the agent connects.
+    request.addfinalizer(FormerAddress(moved, replica, "127.0.0.1").stop)
+    moved.port = moved.pick_port()
     clock.wait_for(lambda: says(agent, "server is a replica"), "the connection to the replica")
     clock.advance(2)
     moved.start()
