@@ -120,6 +120,13 @@ bool queue_is_next(const struct waiter *waiter);
  */
 struct mono queue_yields_until(const struct waiter *waiter);
 
+/*
+ * The announcers of a queue are the waiters that other agents learn of: the first one, and each one that
+ * follows an announcer which defers to its successor. queue_next_announcer() returns NULL after the last.
+ */
+bool queue_is_announcer(const struct waiter *waiter);
+struct waiter *queue_next_announcer(const struct waiter *waiter);
+
 void queue_wake(struct waiter *waiter);
 void queue_notify(struct waiter *leader, enum waiter_notice notice);
 /* Notifies each local leader that this waiter should replace. */
@@ -162,7 +169,7 @@ struct queue_action {
 struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agent);
 
 struct queue_status {
-    bool is_first; /* The waiter is first in its queue or campaigns next, so it must poll the store. */
+    bool must_poll; /* The waiter campaigns next, or is announced to other agents. */
     /*
      * True if the waiter must act again immediately. During its last store operation, either a lease was
      * offered to it or the election became vacant.

@@ -44,8 +44,10 @@ def check_handovers(here, there):
         for election, (protocol, _, _) in cases.items():
             primaries[election] = hold(stack, protocol, here, "primary", election, 0)
             eventually(lambda: "elected" in primaries[election].actions(), "the primary to lead")
+            hold(stack, protocol, here, "neighbor", election, 1)
             hold(stack, protocol, there, "bystander", election, 1)
             targets[election] = hold(stack, protocol, there, "target", election, 2)
+        elapse(15)  # the start of a wait at another agent is known only to within the delay of a message
         for election, (_, drain, agent) in cases.items():
             assert agent.json("PUT", f"/election/{election}", {"leader": "target", "term": LONG, "drain": drain})[0] == 200
             wait_for(lambda: "elected" in targets[election].actions(), f"the target to lead {election}")
@@ -63,6 +65,19 @@ def check_restart(here, there):
             wait_for(target.leads, "the target to lead")
             primary.close()
             eventually(hold(stack, "http", here, name, name, 0).leads, "the restarted primary to lead")
+
+
+@pytest.mark.repetition(quick="redis")
+def test_a_former_leader_does_not_hide_a_later_candidate_at_its_agent(pair):  # noqa: F811
+    here, there = pair
+    with contextlib.ExitStack() as stack:
+        primary = hold(stack, "http", here, "primary", "job", 0)
+        eventually(primary.leads, "the primary to lead")
+        target = hold(stack, "http", there, "target", "job", 1)
+        assert there.json("PUT", "/election/job", {"leader": "target", "term": LONG})[0] == 200
+        wait_for(lambda: target.leads() and primary.actions()[-1] == "standing", "the primary to wait again")
+        hold(stack, "http", here, "later", "job", 0)
+        eventually(lambda: "drain" in target.actions(), "the later candidate to preempt the target")
 
 
 @pytest.mark.repetition(quick="redis")
