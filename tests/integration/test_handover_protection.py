@@ -2,12 +2,14 @@
 import contextlib
 import itertools
 import json
+import time
 
 import pytest
 
 from harness.agent import wait_for
 from harness.holders import Obedient, Shell
-from harness.pairs import LONG, elapse, eventually, pair, postgres_for  # noqa: F401
+from harness.pairs import LONG, elapse, eventually, on_redis, pair, postgres_for  # noqa: F401
+from harness.redis import Server
 
 
 class Program(Shell):
@@ -97,4 +99,25 @@ def test_handovers_on_postgres(agents, request, clock):
     check_handovers(*both)
     check_restart(*both)
     for agent in both:
+        agent.stop()
+
+
+@pytest.mark.thorough
+def test_a_resignation_whose_event_was_missed_is_not_taken_for_a_handover(agents, request, tmp_path):
+    server = Server(tmp_path / "redis")
+    request.addfinalizer(server.stop)
+    server.start()
+    here, there = [agents(name, **on_redis([server.url])).start() for name in ("one", "two")]
+    with contextlib.ExitStack() as stack:
+        primary = stack.enter_context(Shell(here, "primary", 3000, "/election/default/job/hold", priority=0))
+        wait_for(lambda: "renewed" in primary.actions(), "the primary to lead")
+        here.pause()
+        stack.callback(here.go_on)
+        server.call("CLIENT", "KILL", "TYPE", "pubsub")
+        there.json("DELETE", "/election/job", {"leader": "primary"})
+        wait_for(hold(stack, "http", there, "second", "job", 1).leads, "the second candidate to lead")
+        time.sleep(1.1)  # the next renewal is now due before the agent can subscribe again
+        here.go_on()
+        wait_for(lambda: primary.actions().count("elected") == 2, "the primary to lead again")
+    for agent in (here, there):
         agent.stop()
