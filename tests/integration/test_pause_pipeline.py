@@ -7,6 +7,7 @@ import re
 import signal
 import sys
 import threading
+import types
 from collections.abc import Callable
 
 import pytest
@@ -15,11 +16,11 @@ from harness import clock as clocks
 from harness.agent import Agent
 from harness.callers import Callers
 from harness.electctl import Electctl
+from harness.faulty_link import FaultyLink
 from harness.pairs import LONG, postgres_for
 from harness.postgres import PgBouncer
 from harness.previous import ROOT
 from harness.program import BUILD, Program, wait_for
-from harness.proxy import Proxy
 from harness.redis import Server
 from harness.rest_calls import campaign, extend, leader_of, resign
 from test_pause import MIGRATE, REJECTED, WORK_RAN, Start, finish, is_paused, pause, shows, site, start, wait_for_drain  # noqa: F401
@@ -224,12 +225,59 @@ def test_one_agent_must_report_all_changes(redis: Server, agents: Callable[..., 
 
 @pytest.mark.timed
 @pytest.mark.thorough
-def test_a_stream_that_a_proxy_closes_resumes(request: pytest.FixtureRequest, redis: Server, agents: Callable[..., Agent], tmp_path: pathlib.Path,
-                                              start: Start) -> None:  # noqa: F811
-    proxy = Proxy("nginx", tmp_path, shared_agent(agents, redis.url), patience="4s")
+def test_a_stream_that_a_proxy_closes_resumes(request: pytest.FixtureRequest, redis: Server, agents: Callable[..., Agent], start: Start) -> None:  # noqa: F811
+    proxy = FaultyLink(types.SimpleNamespace(port=shared_agent(agents, redis.url).http_port))
     request.addfinalizer(proxy.stop)
-    command = pause_all(start, "--host", proxy.url, "--", "sleep", 3)
-    assert command.ended(60) == 0, command.output
+    command = shows(pause_all(start, "--host", f"127.0.0.1:{proxy.port}", *MIGRATE), "migrating")
+    proxy.partition()
+    proxy.heal()
+    assert finish(command) == 0, command.output
+
+
+class StreamLink(FaultyLink):
+    """Stalls only the event streams that are open, like a load balancer in front of one frozen agent."""
+
+    def __init__(self, agent: Agent) -> None:
+        self.streams, self.frozen = [], []
+        super().__init__(types.SimpleNamespace(port=agent.http_port))
+
+    def freeze(self) -> None:
+        self.flowing.clear()
+        self.frozen = list(self.streams)
+
+    def relay(self, data: bytes, source: object, sink: object) -> None:
+        if b"/events" in data:
+            self.streams.append(sink)
+        if source in self.frozen:
+            self.flowing.wait()
+        sink.sendall(data)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("recovers, message", [(True, "during the pause: sweep"), (False, "was interrupted")])
+def test_a_stalled_stream_hides_no_work(request: pytest.FixtureRequest, redis: Server, agents: Callable[..., Agent], start: Start,  # noqa: F811
+                                        recovers: bool, message: str) -> None:
+    link = StreamLink(agent := shared_agent(agents, redis.url))
+    request.addfinalizer(link.stop)
+    command = shows(pause_all(start, "--host", f"127.0.0.1:{link.port}", *MIGRATE), "migrating")
+    link.freeze()
+    lead_briefly(agent, "sweep")
+    command.write_line(0)
+    wait_for(lambda: not leader_of(agent, "electctl-pause"), "the release")
+    if recovers:
+        link.resume()
+    assert command.ended(60) == WORK_RAN and message in command.output, command.output
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("route, rule", [("--store", "resetchannels"), ("--host", "resetchannels"), ("--host", "-publish")])
+def test_redis_without_pubsub_hides_no_work(redis: Server, agents: Callable[..., Agent], start: Start, route: str, rule: str) -> None:  # noqa: F811
+    redis.call("ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", rule)
+    agent = shared_agent(agents, url := redis.url.replace("//", "//app:secret@"))
+    command = shows(pause_all(start, route, url if route == "--store" else agent.url, *MIGRATE), "migrating")
+    lead_briefly(agent, "sweep")
+    command.write_line(0)
+    assert command.ended(60) == WORK_RAN and "Redis pub/sub fails" in command.output, command.output
 
 
 @pytest.mark.timed

@@ -43,8 +43,11 @@ static bool has_action(const json_t *event, const char *action)
 /* Takes ownership of `event`. */
 static void add_event(struct pause_watch *watch, json_t *event)
 {
-    if (has_action(event, "elected") || has_action(event, "handed_over") || has_action(event, "leads")) {
+    bool has_ended = has_action(event, "resigned");
+    if (has_ended || has_action(event, "elected") || has_action(event, "handed_over") ||
+        has_action(event, "leads")) {
         (void)json_object_set(event, "name", json_object_get(event, "leader"));
+        (void)json_object_set_new(event, "has_ended", json_boolean(has_ended));
         (void)json_array_append(watch->rows, event);
     }
     json_decref(event);

@@ -15,7 +15,10 @@ void pause_watch_free(struct pause_watch *watch); /* accepts NULL */
 /* Returns NULL while changes are arriving, and otherwise the reason why they are not. */
 const char *pause_watch_failure(struct pause_watch *watch);
 
-/* Returns a new array of the leases that have been seen since the last call, as rows of leaders_list(). */
+/*
+ * Returns a new array of the leases that have been seen since the last call, as rows of leaders_list(). A resignation
+ * has a row too, in which "has_ended" is true.
+ */
 json_t *pause_watch_take(struct pause_watch *watch);
 
 /* Forgets the leases and gaps so far. */
