@@ -282,11 +282,38 @@ def test_redis_without_pubsub_hides_no_work(redis: Server, agents: Callable[...,
 
 @pytest.mark.timed
 @pytest.mark.thorough
-def test_a_lost_subscription_is_reported(redis: Server, agents: Callable[..., Agent], start: Start) -> None:  # noqa: F811
-    shared_agent(agents, redis.url)
-    command = shows(pause_all(start, "--store", redis.url, *MIGRATE), "migrating")
+@pytest.mark.parametrize("route", ["--store", "--host"])
+def test_a_lost_subscription_is_reported(redis: Server, agents: Callable[..., Agent], start: Start, route: str) -> None:  # noqa: F811
+    agent = shared_agent(agents, redis.url)
+    command = shows(pause_all(start, route, redis.url if route == "--store" else agent.url, *MIGRATE), "migrating")
     redis.call("CLIENT", "KILL", "TYPE", "pubsub")
     assert finish(command) == WORK_RAN and "was interrupted" in command.output
+
+
+@pytest.mark.timed
+@pytest.mark.thorough
+def test_one_agent_may_lose_its_subscription(request: pytest.FixtureRequest, redis: Server, agents: Callable[..., Agent], start: Start) -> None:  # noqa: F811
+    link = FaultyLink(redis)
+    request.addfinalizer(link.stop)
+    hosts = shared_agent(agents, redis.url).url, shared_agent(agents, link.url, "there").url
+    command = shows(pause_all(start, "--host", ",".join(hosts), *MIGRATE), "migrating")
+    link.partition()
+    link.heal()
+    assert finish(command) == 0, command.output
+
+
+@pytest.mark.timed
+@pytest.mark.thorough
+@pytest.mark.parametrize("route", ["--store", "--host"])
+def test_the_command_may_end_by_restarting_redis(request: pytest.FixtureRequest, agents: Callable[..., Agent], start: Start,  # noqa: F811
+                                                 tmp_path: pathlib.Path, route: str) -> None:
+    server = Server(tmp_path / "redis", "--appendonly", "yes").start()
+    request.addfinalizer(server.stop)
+    agent = shared_agent(agents, server.url)
+    command = shows(pause_all(start, route, server.url if route == "--store" else agent.url, "--term=1m", *MIGRATE), "migrating")
+    server.shut_down()
+    server.start()
+    assert finish(command) == 0, command.output
 
 
 @pytest.mark.timed

@@ -1,5 +1,6 @@
 #include "electctl/pause/watch.h"
 
+#include "base/map.h"
 #include "base/mem.h"
 #include "electctl/direct_json.h"
 #include "electctl/doctor/metrics_parser.h"
@@ -18,9 +19,16 @@ struct pause_stream {
     enum pause_stream_state state;
     bool is_continuous; /* It has missed no change, except during an outage of the store. */
     bool has_store_failed;
+    bool has_restarted; /* It has begun again with a snapshot since the last reset. */
     struct buf last_id;
     struct http_request http;
     struct loop_timer timer;
+};
+
+/* What an agent's metrics say about its store. It is empty if they cannot be read. */
+struct agent_store {
+    char type[SAMPLE_LABEL_BYTES];
+    uint64_t servers; /* a hash of the server IDs, which change at a restart */
 };
 
 struct pause_watch {
@@ -28,11 +36,13 @@ struct pause_watch {
     const char *kind;
     json_t *rows;
     bool has_gap;
+    bool has_agent_lagged; /* An agent may have missed changes, although its stream was not interrupted. */
     struct error failure;
     struct pause_stream streams[HTTP_CLIENT_SERVERS_MAX];
     unsigned n_streams;
     struct direct_observer observer;
     uint64_t server_ids[STORE_SERVERS_MAX]; /* at the last reset */
+    struct agent_store store;               /* the same through agents */
 };
 
 static bool has_action(const json_t *event, const char *action)
@@ -103,6 +113,8 @@ static void on_agent_event(struct http_request *request, const struct sse_event 
         stream->has_store_failed = strcmp(object_text(event, "code"), err_name(EA_UNAVAILABLE)) == 0;
     } else if (is_complete || has_action(event, "lagged") || has_action(event, "leads")) {
         watch->has_gap = watch->has_gap || !is_any_continuous(watch); /* The agent could not resume. */
+        watch->has_agent_lagged = watch->has_agent_lagged || stream->is_continuous;
+        stream->has_restarted = true;
         stream->state = STREAM_SNAPSHOT;
     }
     if (is_complete || stream->state == STREAM_OPENING) {
@@ -174,19 +186,44 @@ static void on_stream_timer(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* Such a store elects no leader while its agent is down. */
-static bool is_store_in_agent(struct pause_watch *watch)
+static struct agent_store read_agent_store(struct pause_watch *watch)
 {
     struct ctl_response response = {.json = NULL};
+    struct agent_store store = {.servers = 0};
     struct sample sample;
-    char store[SAMPLE_LABEL_BYTES] = "";
     request_send(&watch->session->agent, "GET", STR("/metrics"), STR(""), &response);
     struct str rest = buf_str(&response.text);
     if (metrics_parser_next(&rest, "election_agent_store_info", &sample)) {
-        (void)metrics_parser_label(&sample, "store", store);
+        (void)metrics_parser_label(&sample, "store", store.type);
+    }
+    rest = buf_str(&response.text);
+    while (metrics_parser_next(&rest, "election_agent_store_server_info", &sample)) {
+        store.servers += str_hash(sample.labels, 0);
     }
     response_fini(&response);
-    return strcmp(store, "embedded") == 0 || strcmp(store, "memory") == 0;
+    return store;
+}
+
+static bool have_all_agents_lagged(const struct pause_watch *watch)
+{
+    bool have_all = watch->has_agent_lagged;
+    for (unsigned i = 0; i < watch->n_streams; i++) {
+        have_all = have_all && (watch->streams[i].has_restarted || watch->streams[i].state != STREAM_LIVE);
+    }
+    return have_all;
+}
+
+static bool have_agents_missed_changes(struct pause_watch *watch)
+{
+    if (!watch->has_gap && !have_all_agents_lagged(watch)) {
+        return false;
+    }
+    struct agent_store store = read_agent_store(watch);
+    if (watch->has_gap) { /* These stores elect no leader while their agent is down. */
+        return strcmp(store.type, "embedded") != 0 && strcmp(store.type, "memory") != 0;
+    }
+    /* On the other stores, an agent finds the elections that have changed when it reconnects. */
+    return str_starts(str_of(store.type), STR("redis")) && store.servers == watch->store.servers;
 }
 
 /* --- the watch --- */
@@ -247,15 +284,20 @@ json_t *pause_watch_take(struct pause_watch *watch)
 
 void pause_watch_reset(struct pause_watch *watch)
 {
-    (void)json_array_clear(watch->rows);
-    watch->has_gap = false;
     if (watch->session->direct != NULL) {
         direct_server_ids(watch->session->direct, watch->server_ids);
+    } else {
+        watch->store = read_agent_store(watch);
+    }
+    (void)json_array_clear(watch->rows);
+    watch->has_gap = watch->has_agent_lagged = false;
+    for (unsigned i = 0; i < watch->n_streams; i++) {
+        watch->streams[i].has_restarted = false;
     }
 }
 
 bool pause_watch_has_gap(struct pause_watch *watch)
 {
-    return watch->has_gap &&
-           !(watch->session->direct != NULL ? has_store_restarted(watch) : is_store_in_agent(watch));
+    return watch->session->direct != NULL ? watch->has_gap && !has_store_restarted(watch)
+                                          : have_agents_missed_changes(watch);
 }

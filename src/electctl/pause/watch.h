@@ -21,7 +21,7 @@ const char *pause_watch_failure(struct pause_watch *watch);
  */
 json_t *pause_watch_take(struct pause_watch *watch);
 
-/* Forgets the leases and gaps so far. */
+/* Forgets the leases and gaps so far. Can block on a request. */
 void pause_watch_reset(struct pause_watch *watch);
 
 /* Whether changes may have been missed while the store was running. Can block on a request. */
