@@ -58,12 +58,13 @@ CONTAINER = {"name": str, "image": str, "imagePullPolicy": str, "args": [str], "
              "volumeMounts": [{"name": str, "mountPath": str, "readOnly": bool}]}
 POD = {"volumes": [{"name": str, "secret": {"secretName": str}}], "serviceAccountName": str, "automountServiceAccountToken": bool, "terminationGracePeriodSeconds": int,
        "securityContext": {**{k: SECURITY[k] for k in ("runAsNonRoot", "runAsUser", "runAsGroup", "seccompProfile")},
-                           "sysctls": [{"name": str, "value": str}]},
+                           "fsGroup": int, "sysctls": [{"name": str, "value": str}]},
        "topologySpreadConstraints": [{"maxSkew": int, "topologyKey": str, "whenUnsatisfiable": str, "labelSelector": SELECTOR}],
        "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": str, "labelSelector": SELECTOR}]}},
        "nodeSelector": MAP, "tolerations": [{"key": str, "operator": str, "value": str, "effect": str}], "containers": [CONTAINER],
        "initContainers": [{**CONTAINER, "restartPolicy": str}]}
 TEMPLATE = {"metadata": {"labels": MAP, "annotations": MAP}, "spec": POD}
+CLAIM = {"metadata": {"name": str}, "spec": {"accessModes": [str], "resources": {"requests": MAP}}}
 PORTS = [{"port": INT_OR_TEXT, "protocol": str}]
 KINDS = {
     ("v1", "ServiceAccount"): {"automountServiceAccountToken": bool},
@@ -71,7 +72,8 @@ KINDS = {
     ("v1", "Service"): {"spec": {"type": str, "clusterIP": str, "publishNotReadyAddresses": bool, "selector": MAP, "ports": [
         {"name": str, "port": int, "targetPort": INT_OR_TEXT, "appProtocol": str, "protocol": str}]}},
     ("apps/v1", "Deployment"): {"spec": {"replicas": int, "strategy": {"type": str}, "selector": SELECTOR, "template": TEMPLATE}},
-    ("apps/v1", "StatefulSet"): {"spec": {"serviceName": str, "replicas": int, "podManagementPolicy": str, "selector": SELECTOR, "template": TEMPLATE}},
+    ("apps/v1", "StatefulSet"): {"spec": {"serviceName": str, "replicas": int, "podManagementPolicy": str, "selector": SELECTOR, "template": TEMPLATE,
+                                          "volumeClaimTemplates": [CLAIM]}},
     ("rbac.authorization.k8s.io/v1", "Role"): {"rules": [{"apiGroups": [str], "resources": [str], "resourceNames": [str], "verbs": [str]}]},
     ("rbac.authorization.k8s.io/v1", "RoleBinding"): {"roleRef": {"apiGroup": str, "kind": str, "name": str},
                                                      "subjects": [{"kind": str, "name": str}]},

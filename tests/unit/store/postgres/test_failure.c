@@ -12,7 +12,8 @@
 
 #define CONNECTING "no response within 3 s while connecting"
 #define POOL       "pool may be full, so connect directly or use a separate pool"
-#define NETWORK    "; check the network, the server and its synchronous standbys"
+#define NETWORK \
+    "; check the network, the server and its synchronous standbys, and look for " PG_OLD_TRANSACTION
 
 static void a_timeout_names_the_pool_only_if_one_can_be_the_cause(void **state)
 {
