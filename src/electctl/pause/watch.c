@@ -26,7 +26,7 @@ struct pause_stream {
 };
 
 /* What an agent's metrics say about its store. It is empty if they cannot be read. */
-struct agent_store {
+struct watched_store {
     char type[SAMPLE_LABEL_BYTES];
     uint64_t servers; /* a hash of the server IDs, which change at a restart */
 };
@@ -42,7 +42,7 @@ struct pause_watch {
     unsigned n_streams;
     struct direct_observer observer;
     uint64_t server_ids[STORE_SERVERS_MAX]; /* at the last reset */
-    struct agent_store store;               /* the same through agents */
+    struct watched_store store;             /* the same through agents */
 };
 
 static bool has_action(const json_t *event, const char *action)
@@ -186,10 +186,10 @@ static void on_stream_timer(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-static struct agent_store read_agent_store(struct pause_watch *watch)
+static struct watched_store read_agent_store(struct pause_watch *watch)
 {
     struct ctl_response response = {.json = NULL};
-    struct agent_store store = {.servers = 0};
+    struct watched_store store = {.servers = 0};
     struct sample sample;
     request_send(&watch->session->agent, "GET", STR("/metrics"), STR(""), &response);
     struct str rest = buf_str(&response.text);
@@ -218,7 +218,7 @@ static bool have_agents_missed_changes(struct pause_watch *watch)
     if (!watch->has_gap && !have_all_agents_lagged(watch)) {
         return false;
     }
-    struct agent_store store = read_agent_store(watch);
+    struct watched_store store = read_agent_store(watch);
     if (watch->has_gap) { /* These stores elect no leader while their agent is down. */
         return strcmp(store.type, "embedded") != 0 && strcmp(store.type, "memory") != 0;
     }
