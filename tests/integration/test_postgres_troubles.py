@@ -174,6 +174,22 @@ def test_a_request_does_not_visit_old_row_versions(primary, on, prefix):  # noqa
         assert entries_read() < 20 * versions
 
 
+@pytest.mark.thorough
+def test_campaigns_succeed_when_their_batch_is_too_slow_as_a_whole(primary, on, prefix):  # noqa: F811
+    agent, shards = on(primary.url()).start(), [f"shard-{i}" for i in range(64)]
+    for shard in shards:
+        assert campaign(agent, shard, "a", LONG)[1]["elected"] and resign(agent, shard, "a")[0] == 200
+    primary.sql(f"""CREATE FUNCTION delay() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN PERFORM pg_sleep(0.1); RETURN NEW; END$$;
+                    CREATE TRIGGER delay BEFORE UPDATE ON {prefix}_records FOR EACH ROW WHEN (NEW.key LIKE '%/shard-%')
+                    EXECUTE FUNCTION delay()""")
+
+    def acquire(shard):
+        wait_for(lambda: campaign(agent, shard, "b", LONG)[1].get("elected"), f"the lease of {shard}", 60)
+
+    with concurrent.futures.ThreadPoolExecutor(len(shards)) as pool:
+        list(pool.map(acquire, shards))
+
+
 # --- deleted rows ---
 
 @pytest.mark.parametrize("role", ["monitor", pytest.param("agent", marks=pytest.mark.repetition)])
