@@ -175,19 +175,31 @@ def test_a_request_does_not_visit_old_row_versions(primary, on, prefix):  # noqa
 
 
 @pytest.mark.thorough
-def test_campaigns_succeed_when_their_batch_is_too_slow_as_a_whole(primary, on, prefix):  # noqa: F811
+def test_batches_shrink_after_a_timeout_and_grow_again(primary, on, prefix):  # noqa: F811
     agent, shards = on(primary.url()).start(), [f"shard-{i}" for i in range(64)]
     for shard in shards:
         assert campaign(agent, shard, "a", LONG)[1]["elected"] and resign(agent, shard, "a")[0] == 200
-    primary.sql(f"""CREATE FUNCTION delay() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN PERFORM pg_sleep(0.1); RETURN NEW; END$$;
-                    CREATE TRIGGER delay BEFORE UPDATE ON {prefix}_records FOR EACH ROW WHEN (NEW.key LIKE '%/shard-%')
-                    EXECUTE FUNCTION delay()""")
+    # The second update ends as a statement timeout does. The first and the third are slow, so that the queue fills.
+    primary.sql(f"""
+        CREATE SEQUENCE updates; CREATE TABLE batches (id xid8); GRANT ALL ON updates, batches TO app;
+        CREATE FUNCTION record() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN
+            CASE nextval('public.updates')
+            WHEN 1, 3 THEN PERFORM pg_sleep(1.5);
+            WHEN 2 THEN RAISE 'canceling statement due to statement timeout' USING ERRCODE = 'query_canceled';
+            ELSE INSERT INTO public.batches VALUES (pg_current_xact_id());
+            END CASE;
+            RETURN NEW;
+        END$$;
+        CREATE TRIGGER record BEFORE UPDATE ON {prefix}_records FOR EACH ROW WHEN (NEW.key LIKE 'election/%')
+        EXECUTE FUNCTION record()""")
 
     def acquire(shard):
-        wait_for(lambda: campaign(agent, shard, "b", LONG)[1].get("elected"), f"the lease of {shard}", 60)
+        wait_for(lambda: campaign(agent, shard, "b", LONG)[1].get("elected"), f"the lease of {shard}")
 
     with concurrent.futures.ThreadPoolExecutor(len(shards)) as pool:
         list(pool.map(acquire, shards))
+    sizes = [int(size) for size in primary.sql("SELECT count(*) FROM batches GROUP BY id ORDER BY id").split()]
+    assert sizes[0] <= 8 < max(sizes) and all(size <= 8 << i for i, size in enumerate(sizes)), sizes
 
 
 # --- deleted rows ---

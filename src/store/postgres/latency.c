@@ -27,3 +27,8 @@ int64_t pg_event_delay_ms(int64_t took_ms, bool is_notified)
 {
     return (is_notified ? 0 : POLL_MS) + (took_ms >= PG_DISTANT_MS ? TRIPS_PER_EVENT * took_ms : 0);
 }
+
+size_t pg_next_update_limit(size_t limit, int64_t took_ms, int64_t timeout_ms)
+{
+    return 3 * took_ms < timeout_ms ? 2 * limit : limit;
+}

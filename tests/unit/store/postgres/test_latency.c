@@ -48,11 +48,27 @@ static void polling_and_latency_delay_events(void **state)
     }
 }
 
+static void the_update_limit_doubles_after_a_fast_batch(void **state)
+{
+    static const struct {
+        size_t limit;
+        int64_t took_ms;
+        int64_t timeout_ms;
+        size_t next;
+    } rows[] = {
+        {8, 2, 1000, 16}, {8, 333, 1000, 16}, {8, 334, 1000, 8}, {16, 900, 3000, 32}, {16, 1000, 3000, 16}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        assert_int_equal(pg_next_update_limit(rows[i].limit, rows[i].took_ms, rows[i].timeout_ms),
+                         rows[i].next);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(three_slow_responses_are_reported_until_a_minute_has_none),
         cmocka_unit_test(polling_and_latency_delay_events),
+        cmocka_unit_test(the_update_limit_doubles_after_a_fast_batch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
