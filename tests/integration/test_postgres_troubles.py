@@ -197,7 +197,10 @@ def test_batches_shrink_after_a_timeout_and_grow_again(primary, on, prefix):  # 
         wait_for(lambda: campaign(agent, shard, "b", LONG)[1].get("elected"), f"the lease of {shard}")
 
     with concurrent.futures.ThreadPoolExecutor(len(shards)) as pool:
-        list(pool.map(acquire, shards))
+        first = pool.submit(acquire, shards[0])
+        wait_for(lambda: primary.sql("SELECT is_called FROM updates") == "t", "the first update")
+        list(pool.map(acquire, shards[1:]))
+        first.result()
     sizes = [int(size) for size in primary.sql("SELECT count(*) FROM batches GROUP BY id ORDER BY id").split()]
     assert sizes[0] <= 8 < max(sizes) and all(size <= 8 << i for i, size in enumerate(sizes)), sizes
 
