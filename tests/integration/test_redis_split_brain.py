@@ -33,8 +33,8 @@ def wait_until_up(clock, agent, nodes):
 
 @pytest.fixture
 def start_agent(agents, clock):
-    def start(name, nodes):
-        agent = agents(name, **on(nodes, LEASE_MAX_TERM="10m", **PATIENT)).start()
+    def start(name, nodes, **settings):
+        agent = agents(name, **on(nodes, LEASE_MAX_TERM="10m", **PATIENT | settings)).start()
         wait_until_up(clock, agent, nodes)
         elect(agent, "anyone", election=name)  # the first use of a term takes additional round trips
         return agent
@@ -179,6 +179,7 @@ def test_an_agent_takes_over_a_recovery_and_the_log_explains_the_wait(nodes, sta
     nodes[0].call("FLUSHALL")
     clock.wait_for(lambda: nodes[0].call("HGET", "ela/info/node", "marker"), "the recovery to begin")
     first.stop()
-    second = start_agent("second", nodes)
+    # The reason is logged after two timeouts. That must precede the earliest takeover, which is 10 s after the first.
+    second = start_agent("second", nodes, REDIS_OPERATION_TIMEOUT="7s")
     assert says(second, "cannot rejoin yet: another thread or process started its recovery")
     assert nodes[0].call("GET", GRANT).startswith(token)
