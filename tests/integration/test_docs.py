@@ -146,10 +146,8 @@ def test_manual_paths_in_messages_alerts_and_comments_resolve():
 
 
 def test_readme_links_to_every_page():
-    """The notes on the first release's builds concern few readers, who find them through upgrade.md."""
     readme = (ROOT / "README.md").read_text()
-    assert [page.name for page in ROOT.glob("docs/**/*.md") if f"({page.relative_to(ROOT)})" not in readme] == ["upgrade-0.1.md"]
-    assert [page.name for page in ROOT.glob("docs/**/*.md") if "upgrade-0.1.md" in page.read_text()] == ["upgrade.md"]
+    assert [page.name for page in ROOT.glob("docs/**/*.md") if f"({page.relative_to(ROOT)})" not in readme] == []
 
 
 def test_troubleshooting_quotes_existing_messages():

@@ -13,7 +13,6 @@ from harness.program import BUILD, SLOW
 from harness.version import VERSION
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-NOTES = "docs/operations/upgrade-0.1.md"
 RELEASES = re.findall(r"^## (\d+\.\d+\.\d+)", (ROOT / "CHANGELOG.md").read_text(), re.M)
 UNVERSIONED = ("tests/", "bench/loadgen/go.")  # go.mod and go.sum have the versions of other modules
 # A version in an image, a file name, Maven coordinates, a Go requirement or the output of --version.
@@ -60,8 +59,6 @@ def mentions(text, versions):
 
 
 def other_versions(text):
-    """A paragraph that links to the upgrade notes can name an earlier release."""
-    text = "\n\n".join(paragraph for paragraph in text.split("\n\n") if pathlib.Path(NOTES).name not in paragraph)
     return {*mentions(text, RELEASES), *re.findall(AFTER_A_NAME, text)} - {VERSION}
 
 
@@ -82,7 +79,7 @@ def test_a_manifest_has_the_version(name):
 
 def test_no_file_has_another_version(files):
     """This needs no list of files: after a release, the previous version is found wherever it was repeated."""
-    found = {name: other_versions(text) for name, text in files.items() if not name.startswith(UNVERSIONED) and name not in (NOTES, "CHANGELOG.md")}
+    found = {name: other_versions(text) for name, text in files.items() if not name.startswith(UNVERSIONED) and name != "CHANGELOG.md"}
     stale = [f"{name}: {', '.join(sorted(versions))}" for name, versions in found.items() if versions]
     if stale:  # pytest would shorten the list in an assertion
         pytest.fail("\n".join([f"these files have another version than {VERSION}:", *stale]))
@@ -91,7 +88,7 @@ def test_no_file_has_another_version(files):
 @pytest.mark.parametrize("text, expected", [
     ("image: elector:9.8.7", {"9.8.7"}), ("election_agent_client-9.8.7-py3-none-any.whl", {"9.8.7"}), ("Install 0.1.0.", {"0.1.0"}),
     ("Releases before 0.1.0", set()), ('"cniVersion": "0.1.0"', set()),
-    (f"elector:{VERSION}", set()), ("elector 10.0.1.0", set()), ("[Upgrading from\n0.1.0](upgrade-0.1.md)", set())])
+    (f"elector:{VERSION}", set()), ("elector 10.0.1.0", set())])
 def test_another_version_is_recognized(text, expected):
     assert other_versions(text) == expected
 
