@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "config/suggest.h"
-#include "electctl/local_port.h"
 #include "electctl/replica_shell.h"
 #include "electctl/target.h"
 #include "electctl/variables.h"
@@ -295,7 +294,7 @@ static int run(struct invocation *invocation, char **argv, char **env)
     invocation->global = invocation->options[OPTIONS_GLOBAL].values;
     invocation->command_options = invocation->options[OPTIONS_COMMAND].values;
     if (err == EA_OK) {
-        target_fall_back(invocation, local_port_is_closed);
+        target_fall_back(invocation, replica_shell_has_agent);
         err = replica_shell_apply(invocation, env, replica_shell_has_agent, &error);
     }
     if (err != EA_OK || variables_check(invocation, env, &error) != EA_OK) {

@@ -43,7 +43,6 @@ electctl_lib = static_library(
     'jobs_session.c',
     'jobs_step.c',
     'leaders.c',
-    'local_port.c',
     'output.c',
     'pause/child.c',
     'pause/hold.c',

@@ -35,8 +35,11 @@ bool replica_shell_has_agent(const struct global_options *global)
     struct request_client agent;
     struct ctl_response response = {.json = NULL};
     struct error error;
-    if (request_open(&agent, global, str_of(global->host), PROBE_TIMEOUT_MS, &error) != EA_OK) {
-        return true; /* The command reports the invalid option. */
+    struct str host = str_of(global->host);
+    /* Invalid credentials do not matter to a store. Without them, an agent still responds, if only with an error. */
+    if (request_open(&agent, global, host, PROBE_TIMEOUT_MS, &error) != EA_OK &&
+        request_open(&agent, &(struct global_options){0}, host, PROBE_TIMEOUT_MS, &error) != EA_OK) {
+        return true; /* The command fails in the same way, and reports it. */
     }
     /* An application can have this path too, so only the agent's own fields and error codes count. */
     request_send(&agent, "GET", STR("/status"), STR(""), &response);

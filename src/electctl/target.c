@@ -2,7 +2,6 @@
 
 #include <stdio.h>
 
-#include "agent_client/agent_client.h"
 #include "base/postgres_url.h"
 #include "client/setting_names.h"
 #include "store/postgres/options.h"
@@ -149,14 +148,13 @@ static bool prefers_default_agent(const struct command *command)
            command->run == command_resign || command->run == command_watch || is_control(command);
 }
 
-void target_fall_back(struct invocation *invocation, bool (*is_port_closed)(uint16_t port))
+void target_fall_back(struct invocation *invocation, bool (*has_agent)(const struct global_options *global))
 {
     bool alias = uses_alias(invocation);
     invocation->is_default_agent_absent =
         prefers_default_agent(invocation->command) && !is_control(invocation->command) &&
         option_source(&invocation->options[OPTIONS_GLOBAL], "host") == OPTION_DEFAULT &&
-        source_of(invocation, alias ? "redis" : "store") == OPTION_VARIABLE &&
-        is_port_closed(AGENT_DEFAULT_PORT);
+        source_of(invocation, alias ? "redis" : "store") == OPTION_VARIABLE && !has_agent(invocation->global);
     if (invocation->is_default_agent_absent) {
         (void)fprintf(stderr, "electctl: using %s, because no agent is listening at %s\n",
                       url_name(invocation, alias), invocation->global->host);

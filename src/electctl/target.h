@@ -28,10 +28,10 @@ void target_translate(const struct invocation *invocation, char *out, size_t byt
 int target_fail(const struct invocation *invocation, const struct error *error);
 
 /*
- * Makes `watch` and the `elect` commands use the store variable, if no host was given and the default agent's port
- * is closed. Reports that on standard error. Call it once, before the other functions.
+ * Makes `watch` and the `elect` commands use the store variable, if no host was given and the default agent
+ * does not respond. Reports that on standard error. Call it once, before the other functions.
  */
-void target_fall_back(struct invocation *invocation, bool (*is_port_closed)(uint16_t port));
+void target_fall_back(struct invocation *invocation, bool (*has_agent)(const struct global_options *global));
 
 #define TARGET_NO_HOST "none"
 

@@ -8,6 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
+from harness import certificates
 from harness.agent import Agent
 from harness.callers import Callers
 from harness.program import BUILD
@@ -16,30 +17,56 @@ NAMESPACE = ("unshare", "--map-root-user", "--net")
 COMMANDS = ("elect leaders", "elect shards", "elect shards orders", "elect resign job a", "watch")
 CONTROL_COMMANDS = ("control status", "control set-status standby")
 RUN_COMMANDS = """
-import fcntl, socket, struct, subprocess, sys
+import fcntl, http.server, socket, struct, subprocess, sys, threading
 SIOCSIFFLAGS, IFF_UP = 0x8914, 1
 fcntl.ioctl(socket.socket(), SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
-address, electctl, *commands = sys.argv[1:]
-listener = socket.create_server((address, 8080))
+response, electctl, *commands = sys.argv[1:]
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.wfile.write(response.encode())
+if response:
+    threading.Thread(target=http.server.HTTPServer(("127.0.0.1", 8080), Handler).serve_forever, daemon=True).start()
 for command in commands:
     subprocess.run([electctl, *command.split()], timeout=60)
 """
+USES_AGENT = ("set ELECTCTL_HOST=none", "invalid bearer token")
+USES_STORE = ("using ELECTCTL_STORE, because no agent is listening at localhost:8080", "electctl: ELECTCTL_STORE")
 
 
-@pytest.mark.parametrize("commands, listener, notice, error", [
-    (CONTROL_COMMANDS, "127.0.0.2", "set ELECTCTL_HOST=none", "invalid bearer token"),
-    (COMMANDS, "127.0.0.1", "set ELECTCTL_HOST=none", "invalid bearer token"),
-    (COMMANDS, "127.0.0.2", "using ELECTCTL_STORE, because no agent is listening at localhost:8080", "electctl: ELECTCTL_STORE")])
-def test_only_elect_and_watch_use_the_store_variable_if_the_default_port_is_closed(commands, listener, notice, error):
-    """Both the bearer token and the URL are invalid, so the error identifies the target."""
+def http_response(status: int, body: str) -> str:
+    return f"HTTP/1.1 {status} X\r\ncontent-length: {len(body)}\r\n\r\n{body}"
+
+
+def expect_destination(commands: tuple[str, ...], response: str, notice: str, error: str) -> None:
+    """Both the bearer token and the URL are invalid, so the error identifies the destination. Without a response, the port is closed."""
     if subprocess.run([*NAMESPACE, "true"], capture_output=True, timeout=60).returncode != 0:
         pytest.skip("cannot create a network namespace")
-    done = subprocess.run([*NAMESPACE, sys.executable, "-c", RUN_COMMANDS, listener, BUILD / "electctl", *commands],
+    done = subprocess.run([*NAMESPACE, sys.executable, "-c", RUN_COMMANDS, response, BUILD / "electctl", *commands],
                           env={**os.environ, "ELECTCTL_BEARER": "a b", "ELECTCTL_STORE": "unknown://db"},
                           capture_output=True, text=True, timeout=240)
     lines = done.stderr.splitlines()
     assert (len(lines), done.stdout) == (2 * len(commands), ""), done.stderr
     assert all(notice in line for line in lines[::2]) and all(error in line for line in lines[1::2]), done.stderr
+
+
+def test_control_does_not_use_the_store_variable_if_the_default_port_is_closed():
+    expect_destination(CONTROL_COMMANDS, "", *USES_AGENT)
+
+
+@pytest.mark.parametrize("response", ["", http_response(200, "<html>"), http_response(401, '{"message": "log in"}'), "-ERR unknown command\r\n"],
+                         ids=["closed", "page", "login", "not-http"])
+def test_elect_and_watch_use_the_store_variable_if_no_agent_responds(response):
+    expect_destination(COMMANDS, response, *USES_STORE)
+
+
+def test_elect_and_watch_prefer_an_agent_to_the_store_variable(agents: Callable[..., Agent], tmp_path: pathlib.Path) -> None:
+    """The port replays the responses of real agents to a request without a token and without TLS."""
+    pki = certificates.make(tmp_path, "DNS:localhost,IP:127.0.0.1")
+    for agent in (agents("open"), agents("closed", AUTH_TOKENS_FILE=Callers(tmp_path / "tokens", ops="admin *").path),
+                  agents("tls", TLS_CERT=pki / "server.crt", TLS_KEY=pki / "server.key")):
+        agent.spawn().wait_for(agent.is_listening, "the agent to listen")
+        status, _, body = agent.http("GET", "/status")
+        expect_destination(COMMANDS, http_response(status, body), *USES_AGENT)
 
 
 IN_A_REPLICA = """

@@ -1,5 +1,4 @@
 /* The choice between an agent and a store. */
-#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +7,6 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "electctl/local_port.h"
 #include "electctl/replica_shell.h"
 #include "electctl/target.h"
 
@@ -17,9 +15,8 @@
 
 enum port { UNCHECKED, OPEN, CLOSED };
 
-static bool is_port_closed(uint16_t port)
+static bool has_agent(const struct global_options *global)
 {
-    assert_int_equal(port, 8080);
     return mock_type(bool);
 }
 
@@ -48,7 +45,7 @@ static void free_options(struct invocation *invocation)
     }
 }
 
-static void store_is_used_only_without_a_host_and_a_listener(void **state)
+static void store_is_used_only_without_a_host_and_an_agent(void **state)
 {
     const struct {
         char *command[3];
@@ -76,24 +73,11 @@ static void store_is_used_only_without_a_host_and_a_listener(void **state)
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct invocation invocation = parse(rows[i].command, rows[i].option, rows[i].env);
         if (rows[i].port != UNCHECKED) {
-            will_return(is_port_closed, rows[i].port == CLOSED);
+            will_return(has_agent, rows[i].port == OPEN);
         }
-        target_fall_back(&invocation, is_port_closed);
+        target_fall_back(&invocation, has_agent);
         assert_int_equal(target_is_store(&invocation), rows[i].is_store);
         free_options(&invocation);
-    }
-}
-
-static void port_is_closed_only_if_neither_address_can_have_a_listener(void **state)
-{
-    static const struct {
-        int errnum;
-        bool is_closed;
-    } rows[] = {{ECONNREFUSED, true}, {EAFNOSUPPORT, true}, {EADDRNOTAVAIL, true}, {ENETUNREACH, true},
-                {0, false},           {EINPROGRESS, false}, {EMFILE, false},       {EPERM, false}};
-    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        assert_int_equal(local_port_errors_mean_closed(ECONNREFUSED, rows[i].errnum), rows[i].is_closed);
-        assert_int_equal(local_port_errors_mean_closed(rows[i].errnum, ECONNREFUSED), rows[i].is_closed);
     }
 }
 
@@ -118,11 +102,6 @@ static void only_run_prefers_the_store_variable_to_the_host_variable(void **stat
         assert_int_equal(config.store != NULL, rows[i].is_store);
         free_options(&invocation);
     }
-}
-
-static bool has_agent(const struct global_options *global)
-{
-    return mock_type(bool);
 }
 
 #define AGENT_STORE W("EA_STORE=redis://own"), W("EA_KEY_PREFIX=p")
@@ -172,8 +151,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_agents_store_is_used_only_without_another_destination),
-        cmocka_unit_test(store_is_used_only_without_a_host_and_a_listener),
-        cmocka_unit_test(port_is_closed_only_if_neither_address_can_have_a_listener),
+        cmocka_unit_test(store_is_used_only_without_a_host_and_an_agent),
         cmocka_unit_test(only_run_prefers_the_store_variable_to_the_host_variable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
