@@ -2,7 +2,8 @@ package main
 
 import "slices"
 
-// An anomaly is a deviation from linearizability that docs/guarantees.md lists. Its function returns the calls that replace c in the history.
+// An anomaly is a deviation from linearizability that src/store/redis/quorum/DESIGN.md lists.
+// Its function returns the calls that replace c in the history.
 type anomaly struct {
 	name  string
 	relax func(c call, others history) history
