@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Measures three replicas under `election-agent exec`. docs/performance.md has the method.
+"""Measures three replicas under `election-agent exec`. bench/README.md has the method.
 
 `stops` compares their planned stops with those of three replicas that share one agent. `outages` measures how soon work that needs the
 store's database resumes after a restart and after a crash of that database.

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Measures whether the cost of a request depends on how much else the store holds. docs/performance.md has the method.
+"""Measures whether the cost of a request depends on how much else the store holds. bench/README.md has the method.
 
     assign      agent CPU time of an Assign call on PostgreSQL, with 20 and 200 shard groups
     renewal     latency of a renewal on PostgreSQL, alone and beside 300 busy shard groups
