@@ -1,4 +1,4 @@
-"""Runs the README's demo and the quickstart, and checks the manual's references.
+"""Runs the README's demo, and checks the manual's references.
 
 test_readme.py runs the rest of the README, and test_operate.py the production guide.
 """
@@ -73,11 +73,12 @@ def test_readme_demo_fails_over_on_ctrl_c(agent, terminal):
     wait_for(lambda: "event: elected" in second.output, "the failover")
 
 
-def test_quickstart_agent_starts_in_a_directory_that_has_only_the_program(tmp_path):
+def test_the_protocol_pages_agent_starts_in_a_directory_that_has_only_the_program(tmp_path):
     (tmp_path / "election-agent").symlink_to(BUILD / "election-agent")
     port = free_port()
     env = {**os.environ, "EA_BIND": "127.0.0.1", "EA_HTTP_PORT": str(port), "EA_GRPC_PORT": "0"}
-    agent = Program().run("bash", "-c", "exec " + command("docs/quickstart.md", "./election-agent"), cwd=tmp_path, env=env)
+    line = re.search(r"`(election-agent --.*?)`", prose(ROOT / "docs/clients/protocol.md"))[1]
+    agent = Program().run("bash", "-c", f"exec ./{line}", cwd=tmp_path, env=env)
     try:
         agent.wait_for(lambda: subprocess.run(["curl", "-fs", f"127.0.0.1:{port}/readyz"], capture_output=True).returncode == 0, "the agent")
         assert (tmp_path / "election-agent.db").is_dir()
@@ -85,20 +86,9 @@ def test_quickstart_agent_starts_in_a_directory_that_has_only_the_program(tmp_pa
         agent.stop()
 
 
-def test_quickstart_requests_return_the_documented_responses(agent):
-    steps = re.findall(r"^\$ (.*)\n(.*)", "".join(blocks("docs/quickstart.md", "console")), re.M)
-    tokens = []
-    for line, expected in steps:
-        response = subprocess.check_output(["bash", "-c", pointed_at(agent, line)], text=True).strip()
-        assert re.sub(r"\d+", "N", response) == re.sub(r"\d+", "N", expected), line
-        tokens += re.findall(r'"elected":true.*"token":"(\d+)"', response)
-    first, second = map(int, tokens)
-    assert first < second
-
-
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
-def test_quickstart_command_fails_over(agent, terminal, number):
-    line = command("docs/quickstart.md", "./electctl")
+def test_a_command_fails_over_at_an_agent(agent, terminal, number):
+    line = "./electctl run --host localhost:8080 worker -- sh -c 'while echo working; do sleep 1; done'"
     first = terminal(line)
     wait_for(lambda: "working" in first.log, "the command to start")
     second = terminal(line)

@@ -78,7 +78,7 @@ class Launched(Agent):
 
 
 def check_failover(launch, agent):
-    """Runs the quickstart's command twice. The second must start only after the first has stopped."""
+    """Runs a command under `electctl run` twice. The second must start only after the first has stopped."""
     def start():
         started.append(Program().run(*launch("electctl", {}), "run", "--host", f"127.0.0.1:{agent.http_port}", "worker", "--",
                                      "/bin/sh", "-c", "while echo working; do sleep 1; done"))

@@ -111,15 +111,13 @@ def test_missing_libcurl_is_named(bare):
     assert "install the package libcurl4" in failure(*bare.launch("election-agent", settings))
 
 
-def test_quickstart_requests(equipped, tmp_path):
-    console = "".join(re.findall(r"^```console\n(.*?)^```", (ROOT / "docs/quickstart.md").read_text(), re.M | re.S))
-    steps = re.findall(r"^\$ (.*)\n(.*)", console, re.M)
-    assert len(steps) >= 5
+def test_requests_of_the_protocol_page(equipped, tmp_path):
+    script = re.search(r"```sh\n(.*?)```", (ROOT / "docs/clients/protocol.md").read_text(), re.S)[1]
     with equipped.agent(tmp_path, KUBE_ENABLE=None) as agent:
         agent.start()
-        for line, expected in steps:
-            response = run(*equipped.launch("sh"), "-c", line.replace("localhost:8080", f"127.0.0.1:{agent.http_port}"))
-            assert re.sub(r"\d+", "N", response.strip()) == re.sub(r"\d+", "N", expected), line
+        assert "expires_in" in run(*equipped.launch("sh"), "-ec", script.replace("localhost:8080", f"127.0.0.1:{agent.http_port}"))
+        events = agent.json("GET", "/elections/default/report")[1]["events"]
+        assert [event["action"] for event in events] == ["elected", "resigned"]
 
 
 def test_job_on_postgresql_runs_once(equipped, database):
