@@ -1,4 +1,4 @@
-"""Runs the programs of docs/guides/shards.md, and the examples of Shards on the language pages."""
+"""Runs the programs of docs/guides/shards.md, and those in examples/shards."""
 import json
 import os
 import re
@@ -18,15 +18,13 @@ pytestmark = pytest.mark.thorough
 KEYS = json.loads((sdk.ROOT / "clients/testdata/shard_keys.json").read_text())["keys"]
 
 
-def block(name, page="guides/shards"):
-    return re.search(rf"^```\w+\n((?:#|--|//) {re.escape(name)}\n.*?)^```", (sdk.ROOT / f"docs/{page}.md").read_text(), re.M | re.S)[1]
+def block(name):
+    return re.search(rf"^```\w+\n((?:#|--) {re.escape(name)}\n.*?)^```", (sdk.ROOT / "docs/guides/shards.md").read_text(), re.M | re.S)[1]
 
 
-@pytest.mark.parametrize("language, name", [("python", "sharded.py"), ("go", "sharded.go"), ("typescript", "sharded.ts"), ("java", "Sharded.java")])
-def test_the_example_on_the_language_page_runs_and_leaves_on_sigterm(bare_rig, language, name):
-    source = BUILD / "shard-examples" / name.replace(".ts", ".mjs")  # a fixed path, so that the build is cached
-    source.parent.mkdir(exist_ok=True)
-    source.write_text(block(name, f"clients/{language}"))
+@pytest.mark.parametrize("language, name", [("python", "sharded.py"), ("go", "sharded.go"), ("typescript", "sharded.mjs"), ("java", "Sharded.java")])
+def test_the_example_runs_and_leaves_on_sigterm(bare_rig, language, name):
+    source = sdk.ROOT / "examples/shards" / name
     program = bare_rig.spawn(*sdk.program(language, source), ELECTION_ENDPOINTS=bare_rig.agent.url)
     wait_for(lambda: "polling acme in shard 5" in program.output and "polling initech in shard 2" in program.output, "both tenants to be polled", 15)
     program.signal(signal.SIGTERM)

@@ -18,7 +18,7 @@ PROGRAMS = {
     "package": (snippet("clients/python/README.md"), "scheduler"),
     "scheduler": (snippet(PAGE, "scheduler.py"), "scheduler"),
     "asyncio": (snippet(PAGE, "async_scheduler.py"), "scheduler"),
-    "sharded": (snippet(PAGE, "sharded.py"), "tenants.member-0"),
+    "sharded": ((sdk.ROOT / "examples/shards/sharded.py").read_text(), "tenants.member-0"),
     "poller": (snippet(PAGE, "poller.py"), "poller"),
     "shards-guide": (snippet("docs/guides/shards.md", "worker.py"), "orders.member-0"),
     "exec": ((sdk.ROOT / "examples/exec/app.py").read_text(), "scheduler"),
