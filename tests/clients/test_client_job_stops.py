@@ -81,7 +81,7 @@ def test_cancel_waits_for_a_function_that_ignores_it(bare_rig, start):
 
 def test_the_manual_names_the_functions_that_ignore_a_cancellation():
     """The previous test runs them."""
-    section = (sdk.ROOT / "docs/operations/jobs.md").read_text().split("## Stopping a run")[1].split("\n## ")[0]
+    section = (sdk.ROOT / "docs/guides/jobs.md").read_text().split("### Stopping a run")[1].split("\n##")[0]
     assert all(name in section for name in ("cancelable=False", "addPlain", "AddFunc"))
 
 
@@ -159,7 +159,7 @@ def test_a_retry_by_hand_follows_an_automatic_one(bare_rig, start):
 @thorough
 @pytest.mark.parametrize("language", ["python"])
 def test_a_pause_until_the_next_time_skips_a_missed_run(bare_rig, start):
-    """The recipe of docs/operations/jobs.md. The replica's clock is set to the time after the pause."""
+    """The recipe of docs/guides/jobs.md. The replica's clock is set to the time after the pause."""
     agent, slot = bare_rig.agent, Slot(-1)
     interval = int(slot.schedule.removeprefix("@every ").removesuffix("s"))
     store_checkpoint(agent, "report", with_members(slot.record(), paused_until=timestamp(slot.at + interval + 1)))
