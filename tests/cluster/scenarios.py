@@ -419,7 +419,7 @@ def test_the_token_is_limited_to_its_pod_and_its_lease(apply, tmp_path):
     workload["spec"]["replicas"] = 1
     other = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "other"}, "spec": {
         key: workload["spec"]["template"]["spec"][key] for key in ("securityContext", "containers")}}
-    apply(guide_files()["own-pod-policy.yaml"])
+    apply((ROOT / "deploy/examples/own-pod-policy.yaml").read_text())
     apply(yaml.safe_dump_all([*others, workload, other, {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "other"}}]))
     with Traffic() as traffic:
         name = wait_for_routing(traffic)

@@ -9,7 +9,7 @@ import yaml
 from elector import one_leads, wait_for
 from harness.agent import SLOW
 from harness.version import VERSION
-from manifests import DEPLOY, guide_files, guide_objects, leadership_check, write_kustomization
+from manifests import DEPLOY, guide_objects, leadership_check, write_kustomization
 from test_manifests import SETS, known_variables, of_kind, rules
 
 needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
@@ -118,9 +118,10 @@ def test_only_the_sidecar_has_a_token_which_expires_and_no_user_id_is_fixed(tmp_
 
 @pytest.mark.thorough
 @needs_kubectl
-def test_the_guides_patch_sets_the_sidecars_limits(tmp_path):
+def test_the_example_patch_sets_the_sidecars_limits(tmp_path):
     path = write_kustomization(tmp_path, routing=True) / "kustomization.yaml"
-    path.write_text(path.read_text() + guide_files()["kustomization.yaml, in patches"])
+    path.write_text(path.read_text() + "  - path: sidecar-limits.yaml\n")
+    shutil.copy(DEPLOY / "examples/sidecar-limits.yaml", path.parent)
     (sidecar,) = pod_of(of_kind(kustomize(path.parent), "Deployment")[0])["initContainers"]
     assert sidecar["resources"]["requests"] == sidecar["resources"]["limits"] and "cpu" in sidecar["resources"]["limits"] and sidecar["env"]
 
