@@ -34,7 +34,7 @@ election.supervise(work)
 signal.sigwait([signal.SIGTERM])
 election.close()
 """
-PAUSE, EXTEND, RESUME = (step.command for step in steps("docs/operations/runbooks.md", "Pause a leader"))
+PAUSE, EXTEND, RESUME = (step.command for step in steps("docs/reference/electctl.md", "Pausing a leader with a handover"))
 PAUSE_MS = 600000
 TERM_MS = 30000
 

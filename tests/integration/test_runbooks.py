@@ -24,6 +24,7 @@ from test_tutorial import TERM_S, URL, move_to_morning, wait_for_a_term
 
 RUNBOOKS = sections("docs/operations/runbooks.md")
 CONNECT, *CHECKS = RUNBOOKS["Connect and check"]
+PAUSE_A_LEADER = sections("docs/reference/electctl.md")["Pausing a leader with a handover"]
 PREFIX = "election.ela"
 EXEC = ["election-agent", "exec", "--"]
 WORKER = ["electctl", "run", "scheduler", "--restart", "--", "sh", "-c", "echo scheduling with token $ELECTION_TOKEN in process $$; exec sleep 3600"]
@@ -188,7 +189,7 @@ def test_pause_without_a_process(shop: Shop) -> None:
     for step, state in zip(RUNBOOKS["Pause a job"], ["paused", "ok"], strict=True):
         shop.shell.follow(step)
         assert shop.job_state() == state
-    pause, extend, resume = RUNBOOKS["Pause a leader"]
+    pause, extend, resume = PAUSE_A_LEADER
     shop.shell.follow(pause)
     shop.clock.advance(TERM_S + 1)
     shop.check_paused(minutes=10)
@@ -221,7 +222,7 @@ def test_restore_a_backup_and_wait_out_the_hold_off(shop: Shop) -> None:
 
 @pytest.mark.thorough
 def test_end_a_long_hold_off(shop: Shop) -> None:
-    shop.shell.follow(RUNBOOKS["Pause a leader"][0])
+    shop.shell.follow(PAUSE_A_LEADER[0])
     token = int(shop.election()["token"])
     shop.database.crash()
     wait_for(lambda: int(shop.election().get("blocked_for", 0)) > 8 * 60000, "a hold-off as long as the pause")
