@@ -37,6 +37,11 @@ def schedule(lease, work=schedule):
 """
 
 
+def operator_environment(directory: pathlib.Path) -> dict[str, str]:
+    """Ignores a developer's agent on localhost:8080. test_default_agent.py covers the check of that port."""
+    return {**installed_environment(directory), "ELECTCTL_HOST": "none"}
+
+
 def start_replica(command: list[str], directory: pathlib.Path, env: dict[str, str], url: str) -> Program:
     """`exec` removes ELECTCTL_STORE, so its command uses the agent."""
     store = {"EA_STORE": url, "EA_KEY_PREFIX": PREFIX, "ELECTCTL_STORE": url, "ELECTCTL_KEY_PREFIX": PREFIX}
@@ -57,7 +62,7 @@ class Shop:
 
     def __init__(self, is_direct: bool, database: Postgres, directory: pathlib.Path, clock: Clock) -> None:
         self.is_direct, self.database, self.directory, self.clock = is_direct, database, directory, clock
-        self.env = installed_environment(directory)
+        self.env = operator_environment(directory)
         self.replicas: dict[str, Program] = {}
         save_python_files(TUTORIAL, directory)
         with open(directory / "scheduler.py", "a") as scheduler:
@@ -259,7 +264,7 @@ def test_restart_redis_servers(request: pytest.FixtureRequest, servers: Callable
 
     move_to_morning(clock)
     nodes = dict(zip(["r1", "r2", "r3"], servers(3)))
-    urls, env = ",".join(node.url for node in nodes.values()), installed_environment(tmp_path)
+    urls, env = ",".join(node.url for node in nodes.values()), operator_environment(tmp_path)
     shell = Shell(tmp_path, env, {URL: urls, "redis://r1,redis://r2,redis://r3": urls, "9780": str(free_port())},
                   {"ssh": ssh, "sleep": lambda seconds: clock.advance(int(seconds))})
     request.addfinalizer(shell.close)
