@@ -2,6 +2,7 @@ scheduler_deps = [store_dep, net_dep, core_dep, base_dep]
 scheduler_lib = static_library(
   'scheduler',
   files(
+    'deference.c',
     'departure.c',
     'peers.c',
     'queue.c',

@@ -290,11 +290,11 @@ static void a_former_leader_waits_for_the_target_of_a_pending_handover(void **st
         leader_sends(OP_CAMPAIGN, 0);
         (void)begin(agent, "target", 1, 5000);
         struct candidate *former = wait_at(0, "former", 0);
-        former->waiter.has_stepped_down = true;
+        deference_step_down(&former->waiter.deference);
         queue_note_successor(&former->waiter, &(struct election_lease){.leader = STR("other"), .token = 7});
         queue_note_successor(&former->waiter, &(struct election_lease){.leader = STR("target"), .token = 8});
         queue_note_successor(&former->waiter, &(struct election_lease){.leader = STR("other"), .token = 9});
-        assert_int_equal(former->waiter.successor_token, 8);
+        assert_int_equal(former->waiter.deference.successor_token, 8);
         teardown(state);
     }
 }
@@ -303,9 +303,9 @@ static void a_former_leader_defers_only_until_the_next_vacancy(void **state)
 {
     leader_sends(OP_CAMPAIGN, 0);
     struct candidate *former = wait_at(1, "former", 0);
-    former->waiter.has_stepped_down = true;
+    deference_step_down(&former->waiter.deference);
     run_ms(1000);
-    assert_int_equal(former->waiter.successor_token, leader_sends(OP_RENEW, 0).lease.token);
+    assert_int_equal(former->waiter.deference.successor_token, leader_sends(OP_RENEW, 0).lease.token);
     leader_sends(OP_RESIGN, 0);
     leader_sends(OP_CAMPAIGN, 0);
     run_ms(100);

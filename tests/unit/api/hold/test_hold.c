@@ -147,7 +147,8 @@ static void only_a_leader_that_was_handed_over_defers_to_its_successor(void **st
         for (uint64_t token = 1; token <= 5; token++) {
             heartbeat(a, token, false);
             decide(fx, OP_GET, EA_OK, token == 1 ? "a" : token == 4 ? "c" : "b", token);
-            assert_int_equal(waiter->successor_token == token, rows[i].defers && (token == 2 || token == 3));
+            assert_int_equal(waiter->deference.successor_token == token,
+                             rows[i].defers && (token == 2 || token == 3));
             fixture_advance_ms(fx, TERM - 1);
             while (fx->store.n == 0) {
                 heartbeat(a, token, false);

@@ -1,0 +1,45 @@
+/*
+ * A former leader does not preempt the candidate that it made way for, even if its own priority is better.
+ * Otherwise it would undo a step-down or a handover.
+ *
+ *   NONE ──steps down──► TO_NEXT_LEADER ──reads a lease──► TO_SUCCESSOR ──vacancy or another leader──► NONE
+ *
+ * The struct is part of a waiter, and the scheduler's lock protects it while the waiter is in a queue. A zeroed
+ * struct defers to nobody.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum deference_state {
+    DEFERENCE_NONE,
+    DEFERENCE_TO_NEXT_LEADER, /* The successor is not known yet. */
+    /* The successor is recognized by name, because it gets a second token if it claims a handover elsewhere. */
+    DEFERENCE_TO_SUCCESSOR,
+};
+
+struct deference {
+    enum deference_state state;
+    /* The lease was replaced before it expired, which suggests a handover. A late event can disprove that. */
+    bool is_assumed;
+    uint64_t successor_hash; /* Of the successor's name. Applies in DEFERENCE_TO_SUCCESSOR. */
+    uint64_t
+        successor_token; /* The successor's latest lease, or 0. That lease is protected in every state. */
+};
+
+void deference_step_down(struct deference *deference);
+void deference_assume_handover(struct deference *deference);
+/* Call if the lease turns out to have been resigned or to have expired, so that there was no handover. */
+void deference_retract_assumption(struct deference *deference);
+/*
+ * Call for each later lease that the former leader reads. `is_interim` means that a handover to a different
+ * candidate is still in progress.
+ */
+void deference_note_leader(struct deference *deference, uint64_t name_hash, uint64_t token, bool is_interim);
+void deference_note_vacancy(struct deference *deference);
+/* Call when the former leader leads again. */
+void deference_end(struct deference *deference);
+
+/* Returns whether the former leader must not preempt the lease with this fencing token. */
+bool deference_protects(const struct deference *deference, uint64_t token);
