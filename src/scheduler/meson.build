@@ -4,6 +4,7 @@ scheduler_lib = static_library(
   files(
     'deference.c',
     'departure.c',
+    'next_action.c',
     'peers.c',
     'queue.c',
     'quiet.c',
