@@ -12,6 +12,8 @@
  */
 #define YIELD_HANDOVER_MS 1500
 
+/* --- Questions, which change nothing. The caller holds the lock. --- */
+
 static struct departure *departure_of(const struct waiter *waiter)
 {
     return departure_find(&scheduler_of(waiter)->departures, waiter->candidacy.kind,
@@ -47,47 +49,31 @@ bool queue_is_next(const struct waiter *waiter)
     return departure != NULL ? find_next(waiter, departure) == waiter : wait_queue_is_first(&waiter->entry);
 }
 
-/*
- * Only the first waiter is notified of a vacancy. If another waiter campaigns in its place, this function
- * passes the notification on and returns true.
- */
-static bool delegate_to_next(const struct waiter *waiter)
+/* Only the first waiter is notified of a vacancy. Returns the waiter that campaigns in its place, or NULL. */
+static struct waiter *find_substitute(const struct waiter *waiter)
 {
-    if (!wait_queue_is_first(&waiter->entry) || queue_is_next(waiter)) {
-        return false;
-    }
-    struct waiter *next = find_next(waiter, departure_of(waiter));
-    next->saw_vacancy = true;
-    queue_wake(next);
-    return true;
+    return wait_queue_is_first(&waiter->entry) && !queue_is_next(waiter)
+               ? find_next(waiter, departure_of(waiter))
+               : NULL;
 }
 
 /*
- * Lets the target of a handover campaign even if it is not first in the queue. The target must be waiting at
- * this agent. There are two cases:
+ * Returns the target of a handover if it waits at this agent and should campaign, wherever it is in the queue.
+ * Otherwise returns NULL. The result can be `first` itself. There are two cases:
  *
  *  - `first` is the handover request.
  *  - Another agent started the handover and then stopped sending messages.
- *
- * Returns true if the target will campaign instead of `first`.
  */
-static bool delegate_to_target(struct scheduler *scheduler, struct waiter *first)
+static struct waiter *find_local_target(struct waiter *first)
 {
-    const struct remote_candidate *handover =
-        remote_first(&scheduler->remote_handovers, first->candidacy.kind, first->candidacy.election);
-    struct waiter *target = first->is_handover ? queue_handover_target(first) : NULL;
-    if (target == NULL && handover != NULL && !remote_is_live(handover, loop_now(first->worker->loop))) {
-        target = queue_find(first, handover->candidate);
+    if (first->is_handover) {
+        return queue_find(first, first->candidacy.candidate);
     }
-    if (target == NULL || target->is_handover) {
-        return false;
-    }
-    target->saw_vacancy = true;
-    target->is_handover_target = true;
-    if (target != first) {
-        queue_wake(target);
-    }
-    return target != first;
+    const struct remote_candidate *handover = remote_first(&scheduler_of(first)->remote_handovers,
+                                                           first->candidacy.kind, first->candidacy.election);
+    return handover != NULL && !remote_is_live(handover, loop_now(first->worker->loop))
+               ? queue_find(first, handover->candidate)
+               : NULL;
 }
 
 /*
@@ -121,57 +107,35 @@ struct mono queue_yields_until(const struct waiter *waiter)
                                                   waiter->candidacy.candidate, waiter->work->past));
 }
 
-/*
- * Returns whether another agent is handing the election over to a different candidate. The caller holds the
- * lock.
- */
-static bool is_blocked_by_handover(const struct scheduler *scheduler, const struct waiter *waiter)
+/* Returns whether another agent is handing the election over to a different candidate. */
+static bool is_blocked_by_handover(const struct waiter *waiter)
 {
-    return !waiter->is_handover &&
-           remote_blocks(&scheduler->remote_handovers, waiter->request, loop_now(waiter->worker->loop));
+    return !waiter->is_handover && remote_blocks(&scheduler_of(waiter)->remote_handovers, waiter->request,
+                                                 loop_now(waiter->worker->loop));
 }
 
 /*
  * Returns whether another agent is handing the election over to this waiter. If the leader resigns, such a
- * target wins by an ordinary campaign. The caller holds the lock.
+ * target wins by an ordinary campaign.
  */
-static bool is_remote_target(const struct scheduler *scheduler, const struct waiter *waiter)
+static bool is_remote_target(const struct waiter *waiter)
 {
-    const struct remote_candidate *handover =
-        remote_first(&scheduler->remote_handovers, waiter->candidacy.kind, waiter->candidacy.election);
+    const struct remote_candidate *handover = remote_first(
+        &scheduler_of(waiter)->remote_handovers, waiter->candidacy.kind, waiter->candidacy.election);
     return handover != NULL && str_eq(handover->candidate, waiter->candidacy.candidate);
 }
 
-struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agent)
+static bool may_campaign(const struct waiter *waiter, struct mono now)
 {
-    struct scheduler *scheduler = scheduler_of(waiter);
-    struct queue_action action = {.should_campaign = false};
-    uv_mutex_lock(&scheduler->lock);
-    departures_expire(&scheduler->departures, loop_now(waiter->worker->loop));
-    bool is_eligible = waiter->is_handover_target || queue_is_next(waiter);
-    if (is_active_agent && waiter->entry.queue != NULL) {
-        action.offered_token = waiter->offered_token;
-        if (waiter->offered_token != 0) {
-            action.version = waiter->work->offered_version;
-        }
-        action.should_campaign = is_eligible && (waiter->saw_vacancy || !waiter->is_exclusive) &&
-                                 !mono_before(loop_now(waiter->worker->loop), queue_yields_until(waiter)) &&
-                                 !is_blocked_by_handover(scheduler, waiter) &&
-                                 !delegate_to_target(scheduler, waiter);
-    }
-    action.is_handover = waiter->is_handover_target || waiter->is_handover;
-    waiter->offered_token = 0;
-    if (action.offered_token == 0) {
-        waiter->won_by_handover = waiter->is_handover_target || is_remote_target(scheduler, waiter);
-    }
-    if (waiter->saw_vacancy) {
-        deference_note_vacancy(&waiter->deference);
-    }
-    waiter->work->takes_handover = action.offered_token != 0 && waiter->won_by_handover;
-    waiter->saw_vacancy = false;
-    waiter->is_handover_target = false;
-    uv_mutex_unlock(&scheduler->lock);
-    return action;
+    return (waiter->is_handover_target || queue_is_next(waiter)) &&
+           (waiter->saw_vacancy || !waiter->is_exclusive) && !mono_before(now, queue_yields_until(waiter)) &&
+           !is_blocked_by_handover(waiter);
+}
+
+static bool may_assign_vacancy(const struct waiter *waiter)
+{
+    return (waiter->saw_vacancy || wait_queue_is_first(&waiter->entry) || queue_is_next(waiter)) &&
+           !is_blocked_by_handover(waiter);
 }
 
 /*
@@ -187,27 +151,100 @@ static int64_t yield_ms(const struct waiter *waiter, const struct remote_candida
     return YIELD_MS + (delay_ms < waiter->request->term_ms ? delay_ms : waiter->request->term_ms);
 }
 
-struct mono queue_note_vacancy(struct waiter *waiter, bool is_active_agent)
+/* --- Steps that change the waiters --- */
+
+/* `waiter` lets `nominee`, which can be the same waiter, campaign at its next operation. */
+static void nominate(const struct waiter *waiter, struct waiter *nominee, bool is_handover_target)
+{
+    nominee->saw_vacancy = true;
+    nominee->is_handover_target |= is_handover_target;
+    if (nominee != waiter) {
+        queue_wake(nominee);
+    }
+}
+
+/* Records how the waiter would win by `action`, and clears the reasons for which it was woken. */
+static void begin_action(struct waiter *waiter, const struct queue_action *action)
+{
+    if (action->offered_token == 0) { /* queue_offer() has set it otherwise */
+        waiter->won_by_handover = waiter->is_handover_target || is_remote_target(waiter);
+    }
+    waiter->work->takes_handover = action->offered_token != 0 && waiter->won_by_handover;
+    if (waiter->saw_vacancy) {
+        deference_note_vacancy(&waiter->deference);
+    }
+    waiter->offered_token = 0;
+    waiter->saw_vacancy = false;
+    waiter->is_handover_target = false;
+}
+
+struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agent)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     struct mono now = loop_now(waiter->worker->loop);
+    struct queue_action action = {.should_campaign = false};
     uv_mutex_lock(&scheduler->lock);
-    bool is_open = is_active_agent &&
-                   (waiter->saw_vacancy || wait_queue_is_first(&waiter->entry) || queue_is_next(waiter)) &&
-                   !is_blocked_by_handover(scheduler, waiter) && !delegate_to_target(scheduler, waiter);
-    if (is_open && !waiter->is_handover) {
+    departures_expire(&scheduler->departures, now);
+    bool may_write = is_active_agent && waiter->entry.queue != NULL;
+    if (may_write && waiter->offered_token != 0) {
+        action.offered_token = waiter->offered_token;
+        action.version = waiter->work->offered_version;
+    }
+    if (may_write && may_campaign(waiter, now)) {
+        struct waiter *target = find_local_target(waiter);
+        if (target != NULL) {
+            nominate(waiter, target, true);
+        }
+        action.should_campaign = target == NULL || target == waiter;
+    }
+    action.is_handover = waiter->is_handover_target || waiter->is_handover;
+    begin_action(waiter, &action);
+    uv_mutex_unlock(&scheduler->lock);
+    return action;
+}
+
+/*
+ * Gives a vacancy to the first of these: a handover's target, the substitute of a waiter that pauses, a candidate
+ * with a head start, and the waiter itself. Returns the end of the head start, or MONO_NEVER.
+ */
+static struct mono assign_vacancy(struct waiter *waiter, struct mono now)
+{
+    struct waiter *target = find_local_target(waiter);
+    if (target != NULL) {
+        nominate(waiter, target, true);
+    }
+    if (target != NULL && target != waiter) {
+        return MONO_NEVER;
+    }
+    if (!waiter->is_handover) {
         departure_note_vacancy(departure_of(waiter), now);
     }
-    bool is_next = is_open && (waiter->is_handover_target || !delegate_to_next(waiter));
-    struct remote_candidate *remote = is_next ? find_preferred_remote(waiter) : NULL;
+    struct waiter *substitute = waiter->is_handover_target ? NULL : find_substitute(waiter);
+    if (substitute != NULL) {
+        nominate(waiter, substitute, false);
+        return MONO_NEVER;
+    }
+    struct remote_candidate *remote = find_preferred_remote(waiter);
     if (remote != NULL && remote->reserved_until.us == MONO_NEVER.us) {
         remote->reserved_until = mono_add_ms(now, yield_ms(waiter, remote));
     }
-    struct mono until = is_next ? queue_yields_until(waiter) : (struct mono){0};
-    bool yields = mono_before(now, until);
-    waiter->saw_vacancy = is_next && !yields;
+    struct mono until = queue_yields_until(waiter);
+    if (mono_before(now, until)) {
+        return until;
+    }
+    nominate(waiter, waiter, false);
+    return MONO_NEVER;
+}
+
+struct mono queue_note_vacancy(struct waiter *waiter, bool is_active_agent)
+{
+    struct scheduler *scheduler = scheduler_of(waiter);
+    uv_mutex_lock(&scheduler->lock);
+    bool may_assign = is_active_agent && may_assign_vacancy(waiter);
+    waiter->saw_vacancy = false;
+    struct mono until = may_assign ? assign_vacancy(waiter, loop_now(waiter->worker->loop)) : MONO_NEVER;
     uv_mutex_unlock(&scheduler->lock);
-    return yields ? until : MONO_NEVER;
+    return until;
 }
 
 void queue_note_lock_delay(struct waiter *waiter, struct mono until)
@@ -234,6 +271,8 @@ struct queue_status queue_get_status(struct waiter *waiter)
     uv_mutex_unlock(&scheduler->lock);
     return status;
 }
+
+/* --- Election options --- */
 
 /*
  * Among the waiters that specify election options, returns the one that arrived first. Returns NULL if no
@@ -270,7 +309,7 @@ bool queue_propose_options(struct waiter *waiter)
     }
     uv_mutex_lock(&scheduler->lock);
     if (wait_queue_is_first(&waiter->entry)) {
-        source = is_blocked_by_handover(scheduler, waiter) ? NULL : first_with_options(waiter);
+        source = is_blocked_by_handover(waiter) ? NULL : first_with_options(waiter);
     } else if (waiter->entry.queue != NULL && election_options_are_set(&request->options)) {
         queue_wake(queue_first(&scheduler->queues, request->kind, request->election));
     }
