@@ -1,7 +1,10 @@
 #include "elector/application.h"
 
+#include <assert.h>
+
 #include "base/log.h"
 #include "base/mem.h"
+#include "elector/holder.h"
 
 #define CALL_TIMEOUT_US INT64_C(5000000)
 #define POLL_US         INT64_C(5000000)
@@ -12,13 +15,23 @@
  */
 #define GRACE_US INT64_C(10000000)
 
+/* The other half is a margin for slow reads, and for the application to notice. */
+static_assert(POLL_US + GRACE_US <= HOLDER_STALLED_US / 2,
+              "a leader whose pod appears stalled must step down before a follower takes over");
+
+static bool is_down(const struct application *a)
+{
+    return a->state != APPLICATION_WORKING;
+}
+
 /*
  * Treats the application as working if the pod is missing or cannot be read. --strategy=renew must also work
  * without access to the pod.
  */
 static void observe_unreadable(struct application *a, const struct kube_pod_call *call)
 {
-    a->down = a->reported_failure = false;
+    a->state = APPLICATION_WORKING;
+    a->reported_failure = false;
     a->failing_since = MONO_NEVER;
     if (a->unreadable == call->err) {
         a->check_at = mono_add_us(loop_now(a->options.loop), UNREADABLE_US);
@@ -34,7 +47,7 @@ static void observe_unreadable(struct application *a, const struct kube_pod_call
 static void log_state(struct application *a, const struct kube_pod_call *call, bool was_down, bool holds)
 {
     const struct kube_application *state = &call->application;
-    if (!a->down) {
+    if (!is_down(a)) {
         if (a->reported_failure) {
             log_info("health", "application container has recovered");
         } else if (was_down) {
@@ -61,7 +74,7 @@ static void observe_status(struct application *a, const struct kube_pod_call *ca
 {
     const struct kube_application *state = &call->application;
     struct mono now = loop_now(a->options.loop);
-    bool was_down = a->down;
+    bool was_down = is_down(a);
     /*
      * The status can be out of date while this sidecar runs. Followers take over from a pod that appears stalled,
      * so its leadership must end first. Every new pod briefly appears stalled, and may still campaign.
@@ -78,8 +91,14 @@ static void observe_status(struct application *a, const struct kube_pod_call *ca
         a->failing_since = MONO_NEVER;
     }
     a->restarts = state->restarts;
-    a->may_be_working = state->has_working_container && !a->options.needs_ready;
-    a->down = failing && (was_down || !holds || mono_sub(now, a->failing_since) >= GRACE_US);
+    bool is_tolerated = failing && holds && !was_down && mono_sub(now, a->failing_since) < GRACE_US;
+    if (!failing || is_tolerated) {
+        a->state = APPLICATION_WORKING;
+    } else if (a->options.is_owner && state->has_working_container && !a->options.needs_ready) {
+        a->state = APPLICATION_IN_DOUBT;
+    } else {
+        a->state = APPLICATION_DOWN;
+    }
     log_state(a, call, was_down, holds);
 }
 
@@ -98,8 +117,8 @@ void application_observe(struct application *a, const struct kube_pod_call *call
          * A leader continues during an API server outage, and the failing Lease requests log it. A follower
          * that must be ready waits for a successful read, because its application may still be starting.
          */
-        if (a->options.needs_ready && !holds && !a->down) {
-            a->down = true;
+        if (a->options.needs_ready && !holds && !is_down(a)) {
+            a->state = APPLICATION_DOWN;
             log_warning("health", "cannot check whether this pod is ready; not campaigning until it is",
                         LOG_TEXT("why", call->error.text));
         }
@@ -127,25 +146,31 @@ static void on_pod(struct kube_pod_call *call)
 {
     struct application *a = call->user;
     a->polling = false;
-    application_observe(a, call, a->holds);
+    application_observe(a, call, a->holds_lease);
     a->options.checked(a->options.user, call);
+}
+
+void application_read_pod(const struct application *a, struct kube_pod_call *call,
+                          void (*done)(struct kube_pod_call *call), void *user)
+{
+    *call = (struct kube_pod_call){.deadline = mono_add_us(loop_now(a->options.loop), CALL_TIMEOUT_US),
+                                   .container = a->options.container,
+                                   .done = done,
+                                   .user = user};
+    kube_pod_get(a->options.kube, call, a->options.ns, a->options.pod);
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct application *a = CONTAINER_OF(timer, struct application, timer);
     a->polling = true;
-    a->call = (struct kube_pod_call){.deadline = mono_add_us(loop_now(loop), CALL_TIMEOUT_US),
-                                     .container = a->options.container,
-                                     .done = on_pod,
-                                     .user = a};
-    kube_pod_get(a->options.kube, &a->call, a->options.ns, a->options.pod);
+    application_read_pod(a, &a->call, on_pod, a);
 }
 
 void application_follow(struct application *a, bool holds)
 {
-    a->holds = holds;
-    if (!holds && !a->down) {
+    a->holds_lease = holds;
+    if (!holds && !is_down(a)) {
         a->failing_since = MONO_NEVER;
         loop_timer_stop(a->options.loop, &a->timer);
     } else if (!a->polling) {

@@ -24,10 +24,18 @@ struct application_options {
     void *user;
 };
 
+enum application_state {
+    APPLICATION_WORKING,
+    /*
+     * With --strategy=owner, a container is failing while another runs. The failing one may be only a helper,
+     * because it is unknown which is the application.
+     */
+    APPLICATION_IN_DOUBT,
+    APPLICATION_DOWN, /* The pod is failing or stalled, or cannot receive traffic. */
+};
+
 struct application {
-    bool down; /* True if this pod must not lead, because it is failing or cannot receive traffic. */
-    /* True if `down` may be due only to a helper container, because it is unknown which is the application. */
-    bool may_be_working;
+    enum application_state state;
 
     struct application_options options;
     struct kube_pod_call call;
@@ -38,8 +46,8 @@ struct application {
     int64_t restarts;
     enum err unreadable; /* The last logged error from reading the pod, or EA_OK. */
     bool was_readable;   /* True if the pod has been read since the last 403. */
-    bool holds;
-    bool polling; /* True while `call` is in progress. */
+    bool holds_lease;    /* As of the last application_follow(). */
+    bool polling;        /* True while `call` is in progress. */
     bool warned_of_container;
 };
 
@@ -51,6 +59,10 @@ void application_init(struct application *application, const struct application_
 
 /* Cancels polling. */
 void application_fini(struct application *application);
+
+/* Starts a read of this pod into `call`. Every read of the sidecar's own pod starts here. */
+void application_read_pod(const struct application *application, struct kube_pod_call *call,
+                          void (*done)(struct kube_pod_call *call), void *user);
 
 /*
  * Records a completed read of the pod. `holds` is true if this pod holds the Lease, in which case a failing

@@ -1,11 +1,12 @@
 #include "elector/deferral.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include "base/log.h"
 
-/* Followers poll the holder's pod at least every 12.5 s (holder.c), so all have seen the vacancy by then. */
 #define WAIT_US INT64_C(15000000)
+static_assert(WAIT_US > HOLDER_POLL_US * 5 / 4, "every follower must see the vacancy before the wait ends");
 
 static bool has_leader(const struct lease_election *election)
 {

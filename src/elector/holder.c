@@ -2,11 +2,6 @@
 
 #include <string.h>
 
-/*
- * The average interval between reads of the holder's pod. It varies by up to 25%, so that followers do not
- * all poll at once.
- */
-#define POLL_US INT64_C(10000000)
 /* The interval after the Lease was deleted, when no watch event announces that the pod is gone. */
 #define POLL_DELETED_US INT64_C(1000000)
 /* If a pod is still terminating this long after its grace period ended, its node is assumed to be down. */
@@ -18,8 +13,6 @@
 #define GONE_US INT64_C(30000000)
 /* How long to wait for a pod that cannot be read after its Lease was deleted. Assumes the default grace period. */
 #define UNREADABLE_US (INT64_C(30000000) + NODE_LOST_US)
-/* How long a pod may be stalled. If its sidecar does run, it steps down within half of this time. */
-#define STALLED_US INT64_C(30000000)
 
 void holder_init(struct holder *holder)
 {
@@ -49,7 +42,8 @@ void holder_observe(struct holder *holder, const struct holder_pod *pod, const c
     }
     if (exists && !pod->terminated && !pod->terminating) {
         holder->stalled_since = pod->stalled ? stalled_since : MONO_NEVER;
-        holder->free_from = pod->stalled && mono_sub(now, stalled_since) >= STALLED_US ? now : MONO_NEVER;
+        holder->free_from =
+            pod->stalled && mono_sub(now, stalled_since) >= HOLDER_STALLED_US ? now : MONO_NEVER;
         return;
     }
     int64_t wait_us = !exists ? GONE_US : pod->terminated ? 0 : pod->grace_us + NODE_LOST_US;
@@ -67,7 +61,7 @@ void holder_note_poll_failed(struct holder *holder, bool is_denied, struct mono 
 
 void holder_schedule_poll(struct holder *holder, struct mono now, struct rng *rng)
 {
-    int64_t us = holder->lease_deleted ? POLL_DELETED_US : POLL_US;
+    int64_t us = holder->lease_deleted ? POLL_DELETED_US : HOLDER_POLL_US;
     holder->was_polled = true;
     holder->poll_at = mono_add_us(now, rng_range(rng, us * 3 / 4, us * 5 / 4));
 }

@@ -22,6 +22,14 @@
 #include "base/clock.h"
 #include "base/random.h"
 
+/*
+ * The average interval between reads of the holder's pod. It varies by up to 25%, so that followers do not
+ * all poll at once.
+ */
+#define HOLDER_POLL_US INT64_C(10000000)
+/* How long a pod may be stalled. If its sidecar does run, it steps down within half of this time. */
+#define HOLDER_STALLED_US INT64_C(30000000)
+
 struct holder {
     bool was_polled; /* True once a read of the pod has completed, successfully or not. */
     bool lease_deleted;

@@ -20,6 +20,7 @@ elector_lib = static_library(
     'backend_kubernetes.c',
     'candidacy.c',
     'deferral.c',
+    'eligibility.c',
     'lease_election.c',
     'elector.c',
     'health.c',

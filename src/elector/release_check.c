@@ -61,12 +61,6 @@ void release_check_follow(struct release_check *check, enum release_check_case s
     }
 }
 
-bool release_check_permits_leading(const struct release_check *check)
-{
-    return check->situation == RELEASE_CHECK_HOLDING ? check->result != RELEASE_ALLOWED
-                                                     : check->result == RELEASE_DENIED;
-}
-
 void release_check_init(struct release_check *check, const struct release_check_options *options)
 {
     *check = (struct release_check){.options = *options, .timer = {.fire = on_timer}};

@@ -1,5 +1,5 @@
 foreach name : [
-  'application', 'candidacy', 'deferral', 'elector', 'health', 'holder', 'http_api',
+  'application', 'candidacy', 'deferral', 'elector', 'eligibility', 'health', 'holder', 'http_api',
   'lease_election', 'lease_election_backoff', 'lease_election_owner', 'lease_election_race', 'options',
 ]
   program = executable(

@@ -29,10 +29,11 @@ static void check_with(bool needs_ready, bool holds, const char *polls, const ch
     log_set_level(LOG_FATAL);
     clock_fake_init(&clock);
     assert_int_equal(loop_new(&loop, &(struct loop_options){.clock = &clock.clock}, &error), EA_OK);
-    application_init(&application, &(struct application_options){.loop = loop,
-                                                                 .container = "",
-                                                                 .needs_ready = needs_ready,
-                                                                 .is_owner = strchr(polls, 'S') != NULL});
+    application_init(&application,
+                     &(struct application_options){.loop = loop,
+                                                   .container = "",
+                                                   .needs_ready = needs_ready,
+                                                   .is_owner = needs_ready || strchr(polls, 'S') != NULL});
     for (size_t i = 0; polls[i] != '\0'; i++) {
         call.err = polls[i] == 'x' ? EA_UNAVAILABLE : polls[i] == 'd' ? EA_DENIED : EA_OK;
         call.terminating = polls[i] == 't';
@@ -42,9 +43,9 @@ static void check_with(bool needs_ready, bool holds, const char *polls, const ch
         call.application.restarts += polls[i] == 'R';
         call.application.has_working_container = true;
         application_observe(&application, &call, holds);
-        assert_false(needs_ready &&
-                     application.may_be_working); /* A Service skips a pod that is not ready. */
-        down[i] = application.down ? '1' : '0';
+        /* A Service skips a pod that is not ready. */
+        assert_false(needs_ready && application.state == APPLICATION_IN_DOUBT);
+        down[i] = application.state != APPLICATION_WORKING ? '1' : '0';
         clock_fake_advance_us(&clock, POLL_US);
         (void)loop_refresh(loop);
     }

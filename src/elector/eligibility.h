@@ -1,0 +1,25 @@
+/*
+ * Decides whether this pod may hold the Lease. A pod that may not releases the Lease, and does not campaign.
+ * Pure logic, for any thread.
+ */
+#pragma once
+
+#include "elector/application.h"
+#include "elector/release_check.h"
+
+struct eligibility_inputs {
+    bool is_healthy; /* False while the check of --health-url or --health-file fails. */
+    enum application_state application;
+    bool is_stopping;
+    bool holds_lease;
+    bool lease_exists;
+    enum release_check_case check; /* The check in progress, and what it has found. */
+    enum release_permission permission;
+};
+
+struct eligibility {
+    bool may_lead;
+    enum release_check_case check; /* The check to run from now on. */
+};
+
+struct eligibility eligibility_decide(const struct eligibility_inputs *inputs);
