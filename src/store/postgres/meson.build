@@ -27,6 +27,7 @@ store_postgres_lib = static_library(
     'session.c',
     'settings.c',
     'sql.c',
+    'state.c',
     'target.c',
     'timeline.c',
     'tls.c',

@@ -339,7 +339,7 @@ void pg_standby_state(struct store *store, struct standby_state_request *standby
         return;
     }
     standby_state->poll_ms = STANDBY_STATE_POLL_MS;
-    if (!standby_state->write && pg->polled && pg->standby_state.is_current &&
+    if (!standby_state->write && pg->knows_epoch && pg->standby_state.is_current &&
         pg->standby_state.name_hash == str_hash(str_of(standby_state->name), 0)) {
         memcpy(standby_state->text, pg->standby_state.text, sizeof standby_state->text);
         standby_state->err = EA_OK;

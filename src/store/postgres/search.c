@@ -51,7 +51,7 @@ static void move_to(struct pg_check *check)
     if (!is_waiting(pg)) {
         return;
     }
-    if (pg->verified) {
+    if (pg_is_up(&pg->state)) {
         log_warning("postgres", "PostgreSQL server does not respond; moving to another that accepts writes",
                     LOG_TEXT("from", pg->connection.host->label),
                     LOG_TEXT("to", check->connection.host->label));
@@ -81,7 +81,7 @@ static void handle_inspection(struct pg_check *check, PGresult *const *results, 
                    STR(""));
         pg_probe_add(&check->sql, check->connection.conn, pg->process_id);
         send_check(check, PG_PROBE);
-    } else if (server.has_tables || !pg->was_ever_up) {
+    } else if (server.has_tables || !pg_was_ever_up(&pg->state)) {
         move_to(check);
     } else {
         end_check(check); /* a promoted standby would have the tables */
@@ -194,7 +194,7 @@ void pg_search_schedule(struct postgres *pg)
     if (pg->target.n_hosts > 1 || pg->target.hosts[0].needs_lookup) {
         loop_timer_start(
             pg->cas.loop, &pg->search.timer,
-            mono_add_ms(loop_now(pg->cas.loop), pg->verified ? FIRST_CHECK_MS : CHECK_INTERVAL_MS));
+            mono_add_ms(loop_now(pg->cas.loop), pg_is_up(&pg->state) ? FIRST_CHECK_MS : CHECK_INTERVAL_MS));
     }
 }
 

@@ -81,7 +81,7 @@ bool pg_timeline_admits(struct postgres *pg, const struct pg_connection *connect
     uint32_t highest = cluster->id == id ? cluster->timeline : 0;
     bool is_replaced = server->timeline > 0 && server->timeline < highest;
     /* A server that was started in the newer primary's place, after its last use, is a restored backup. */
-    if (is_replaced && !pg->verified && cluster->endpoint == endpoint_of(connection) &&
+    if (is_replaced && !pg_is_up(&pg->state) && cluster->endpoint == endpoint_of(connection) &&
         server->uptime_ms < mono_sub(loop_now(pg->cas.loop), cluster->used_at) / 1000) {
         cluster->timeline = server->timeline;
         is_replaced = false;

@@ -23,6 +23,7 @@ static struct postgres *new_store(size_t n_hosts)
     pg->target.hosts[1].label = "two:5432";
     pg->target.n_hosts = n_hosts;
     pg->connection.host = &pg->target.hosts[0];
+    pg_state_init(&pg->state);
     pg_search_init(pg);
     return pg;
 }
@@ -48,9 +49,9 @@ static void a_lower_timeline_is_a_backup_only_if_it_started_in_place_of_the_prim
     pg->server.timeline = 2;
     pg->sent_at = mono_add_ms(loop_now(pg->cas.loop), -5000);
     pg_timeline_record(pg);
-    pg->verified = true;
+    pg_state_record(&pg->state, PG_CONNECTION_VERIFIED);
     assert_false(admits_lower_timeline(pg, 0, 4000)); /* The primary is still in use. */
-    pg->verified = false;
+    pg_state_record(&pg->state, PG_CONNECTION_LOST);
     assert_false(admits_lower_timeline(pg, 1, 4000)); /* The server is on another host. */
     assert_false(admits_lower_timeline(pg, 0, 6000)); /* It ran at the same time as the primary. */
     assert_true(admits_lower_timeline(pg, 0, 4000));
@@ -66,6 +67,28 @@ static void an_idle_primary_is_in_use_until_its_connection_closes(void **state)
     pg_timeline_record(pg);
     assert_false(admits_lower_timeline(pg, 0, 4000));
     free_store(pg);
+}
+
+static void the_state_follows_the_connection(void **state)
+{
+    static const struct {
+        enum pg_state_event event;
+        enum pg_state next;
+    } steps[] = {
+        {PG_CONNECTION_LOST, PG_STARTING},     {PG_FAILURE_REPORTED, PG_START_FAILED},
+        {PG_CONNECTION_LOST, PG_START_FAILED}, {PG_FAILURE_REPORTED, PG_START_FAILED},
+        {PG_CONNECTION_VERIFIED, PG_UP},       {PG_CONNECTION_LOST, PG_RECONNECTING},
+        {PG_CONNECTION_LOST, PG_RECONNECTING}, {PG_CONNECTION_VERIFIED, PG_UP},
+        {PG_CONNECTION_LOST, PG_RECONNECTING}, {PG_FAILURE_REPORTED, PG_DOWN},
+        {PG_CONNECTION_LOST, PG_DOWN},         {PG_FAILURE_REPORTED, PG_DOWN},
+        {PG_CONNECTION_VERIFIED, PG_UP},
+    };
+    struct sm sm;
+    pg_state_init(&sm);
+    for (size_t i = 0; i < ARRAY_LENGTH(steps); i++) {
+        pg_state_record(&sm, steps[i].event);
+        assert_int_equal(sm_now(&sm), steps[i].next);
+    }
 }
 
 static void a_single_host_is_searched_only_if_its_address_can_change(void **state)
@@ -115,6 +138,7 @@ static void a_retry_that_waits_for_due_timers_leaves_no_work_in_progress(void **
     pg_session_open(pg);
     loop_timer_stop(loop, &pg->timer);
     pg_failure_set(&pg->failure, PG_NO_SLOT, "no slot");
+    pg_state_record(&pg->state, PG_FAILURE_REPORTED);
     for (size_t i = 0; i < ARRAY_LENGTH(timers); i++) {
         timers[i].fire = ignore_timer;
         loop_timer_start(loop, &timers[i], loop_now(loop));
@@ -135,6 +159,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_lower_timeline_is_a_backup_only_if_it_started_in_place_of_the_primary),
         cmocka_unit_test(an_idle_primary_is_in_use_until_its_connection_closes),
+        cmocka_unit_test(the_state_follows_the_connection),
         cmocka_unit_test(a_single_host_is_searched_only_if_its_address_can_change),
         cmocka_unit_test(an_abandoned_login_counts_as_rejected_only_after_a_rejection),
         cmocka_unit_test(a_retry_that_waits_for_due_timers_leaves_no_work_in_progress),
