@@ -12,6 +12,7 @@
 
 #include <xxhash.h>
 
+#include "base/file.h"
 #include "base/log.h"
 #include "base/mem.h"
 
@@ -196,19 +197,6 @@ static int report_failure(struct journal *journal, const char *action)
     return errnum;
 }
 
-static bool write_all(int fd, struct str text)
-{
-    while (text.n > 0) {
-        ssize_t n = write(fd, text.p, text.n);
-        if (n < 0 && errno != EINTR) {
-            return false;
-        }
-        size_t done = n > 0 ? (size_t)n : 0;
-        text = (struct str){text.p + done, text.n - done};
-    }
-    return true;
-}
-
 /* Appends the whole journal to `out`. A missing file counts as empty. Returns false on failure. */
 static bool read_file(struct journal *journal, struct buf *out)
 {
@@ -244,7 +232,8 @@ static void compact(struct journal *journal, struct str text)
     journal_for_each_entry(text, format_entry, &lines);
     (void)snprintf(new_path, sizeof new_path, "%s.new", journal->path);
     int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
-    if (fd >= 0 && write_all(fd, buf_str(&lines)) && fsync(fd) == 0 && rename(new_path, journal->path) == 0) {
+    if (fd >= 0 && file_write_all(fd, lines.p, lines.n) && fsync(fd) == 0 &&
+        rename(new_path, journal->path) == 0) {
         if (journal->fd >= 0) {
             (void)close(journal->fd);
         }
@@ -289,11 +278,7 @@ static bool sync_file(struct journal *journal)
 {
     if (!journal->directory_synced) {
         char path[sizeof journal->path];
-        int fd = open(dirname(memcpy(path, journal->path, sizeof path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        if (fd >= 0) {
-            journal->directory_synced = fsync(fd) == 0;
-            (void)close(fd);
-        }
+        journal->directory_synced = file_sync_directory(dirname(memcpy(path, journal->path, sizeof path)));
     }
     return journal->directory_synced && fdatasync(journal->fd) == 0;
 }
@@ -314,8 +299,8 @@ int journal_append(struct journal *journal, struct str lines)
         return report_failure(journal, "open");
     }
     struct str separator = journal->ends_in_line ? STR("\n") : STR("");
-    if (!write_all(journal->fd, separator) || !write_all(journal->fd, lines) ||
-        (journal->sync && !sync_file(journal))) {
+    if (!file_write_all(journal->fd, separator.p, separator.n) ||
+        !file_write_all(journal->fd, lines.p, lines.n) || (journal->sync && !sync_file(journal))) {
         int errnum = report_failure(journal, "write");
         /* Remove any partial line, which would corrupt the next one. */
         (void)!ftruncate(journal->fd, (off_t)journal->bytes);

@@ -18,6 +18,7 @@
 
 #include "base/buf.h"
 #include "base/clock.h"
+#include "base/file.h"
 #include "base/mem.h"
 #include "base/pool.h"
 
@@ -117,19 +118,6 @@ static bool meta_pages_are_consistent(int fd)
     return (txn[0] & 1) == 0 && (txn[0] + 1 == txn[1] || txn[1] + 1 == txn[0]);
 }
 
-static bool write_all(int fd, struct buf *out)
-{
-    for (size_t at = 0; at < out->n;) {
-        ssize_t n = write(fd, out->p + at, out->n - at);
-        if (n <= 0) {
-            return false;
-        }
-        at += (size_t)n;
-    }
-    buf_clear(out);
-    return true;
-}
-
 static int stream_records(MDB_txn *txn, MDB_dbi dbi, int fd)
 {
     struct buf out = BUF_EMPTY;
@@ -148,15 +136,18 @@ static int stream_records(MDB_txn *txn, MDB_dbi dbi, int fd)
         }
         record_stream_add(&out, (struct str){k.mv_data, k.mv_size}, (struct str){v.mv_data, v.mv_size});
         records++;
-        if (out.n >= CHUNK_BYTES && !write_all(fd, &out)) {
-            return CHILD_PIPE;
+        if (out.n >= CHUNK_BYTES) {
+            if (!file_write_all(fd, out.p, out.n)) {
+                return CHILD_PIPE;
+            }
+            buf_clear(&out);
         }
     }
     if (code != MDB_NOTFOUND || records != stat.ms_entries) {
         return code != MDB_NOTFOUND ? exit_status_for(code, CHILD_READ) : CHILD_COUNT;
     }
     record_stream_add_end(&out, records > 0 ? records - 1 : 0);
-    return write_all(fd, &out) ? CHILD_DONE : CHILD_PIPE;
+    return file_write_all(fd, out.p, out.n) ? CHILD_DONE : CHILD_PIPE;
 }
 
 /*

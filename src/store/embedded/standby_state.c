@@ -45,22 +45,10 @@ static bool write_line(const char *path, const char *text)
     return ok;
 }
 
-static bool sync_directory(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool ok = fd >= 0 && fsync(fd) == 0;
-    int errnum = errno;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    errno = errnum;
-    return ok;
-}
-
 static bool replace_file(const struct state_file_paths *paths, const char *text)
 {
     return write_line(paths->new_path, text) && rename(paths->new_path, paths->file) == 0 &&
-           sync_directory(paths->directory);
+           file_sync_directory(paths->directory);
 }
 
 /*

@@ -124,19 +124,6 @@ static enum err take_lock(struct startup *s, const char *directory, struct error
     return error_set_errno(error, EA_IO, errnum, "cannot lock %s", path);
 }
 
-static enum err sync_directory(const char *directory, struct error *error)
-{
-    enum err err = EA_OK;
-    int fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 || fsync(fd) != 0) {
-        err = error_set_errno(error, EA_IO, errno, "cannot sync the directory %s", directory);
-    }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return err;
-}
-
 /* --- copying the old file to the new one --- */
 
 struct startup_load {
@@ -333,7 +320,9 @@ static enum err install_new_file(struct startup *s, struct error *error)
     }
     database_renamed(s->db, s->path);
     database_set_sync(s->db, s->sync_power);
-    return sync_directory(s->directory, error);
+    return file_sync_directory(s->directory)
+               ? EA_OK
+               : error_set_errno(error, EA_IO, errno, "cannot sync the directory %s", s->directory);
 }
 
 static void discard_new_file(struct startup *s)
