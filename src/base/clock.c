@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "base/fatal.h"
+#include "base/str.h"
 
 #define US_PER_S  INT64_C(1000000)
 #define NS_PER_US 1000
@@ -110,4 +111,17 @@ void wall_format(struct wall t, char out[WALL_TEXT_BYTES])
     put_digits(out + 14, 2, in_day / 60 % 60);
     put_digits(out + 17, 2, in_day % 60);
     put_digits(out + 20, 3, (us - seconds * US_PER_S) / 1000);
+}
+
+bool wall_parse(const char *text, struct wall *out)
+{
+    struct tm parts = {0};
+    uint64_t ms = 0;
+    const char *rest = strptime(text, "%Y-%m-%dT%H:%M:%S", &parts);
+    if (rest == NULL) {
+        return false;
+    }
+    bool has_ms = rest[0] == '.' && strlen(rest) > 3 && str_to_u64(str_from(rest + 1, 3), &ms);
+    out->us = timegm(&parts) * US_PER_S + (has_ms ? (int64_t)ms * 1000 : 0);
+    return true;
 }

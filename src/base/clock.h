@@ -95,3 +95,5 @@ void clock_fake_advance_us(struct clock_fake *fake, int64_t us);
  */
 #define WALL_TEXT_BYTES 32
 void wall_format(struct wall t, char out[WALL_TEXT_BYTES]);
+/* Reads what wall_format() writes, with or without the milliseconds. Ignores any text that follows. */
+bool wall_parse(const char *text, struct wall *out);

@@ -22,13 +22,12 @@
  */
 static const char *format_age(const char *at, char out[AGE_BYTES])
 {
-    struct tm parts = {0};
+    struct wall then;
     char span[OUTPUT_DURATION_BYTES];
-    const char *rest = strptime(at, "%Y-%m-%dT%H:%M:%S", &parts);
-    if (rest == NULL) {
+    if (!wall_parse(at, &then)) {
         return at;
     }
-    int64_t past = (int64_t)time(NULL) - (int64_t)timegm(&parts);
+    int64_t past = (int64_t)time(NULL) - then.us / 1000000;
     (void)snprintf(out, AGE_BYTES, past > 0 ? "%s ago" : "just now",
                    output_duration((past > 0 ? past : 0) * 1000000, span));
     return out;

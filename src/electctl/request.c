@@ -151,14 +151,8 @@ uint64_t object_token(const json_t *object)
 
 struct wall object_time(const json_t *object, const char *name)
 {
-    struct tm parts = {0};
-    uint64_t ms = 0;
-    const char *rest = strptime(object_text(object, name), "%Y-%m-%dT%H:%M:%S", &parts);
-    if (rest == NULL) {
-        return (struct wall){0};
-    }
-    bool has_ms = rest[0] == '.' && strlen(rest) > 3 && str_to_u64(str_from(rest + 1, 3), &ms);
-    return (struct wall){timegm(&parts) * 1000000 + (has_ms ? (int64_t)ms * 1000 : 0)};
+    struct wall at;
+    return wall_parse(object_text(object, name), &at) ? at : (struct wall){0};
 }
 
 const char *response_text(const struct ctl_response *response, const char *name)

@@ -63,15 +63,8 @@ static int64_t get_number(const json_t *object, const char *name, int64_t max)
 
 static struct wall get_time(const json_t *object, const char *name)
 {
-    struct tm parts = {0};
-    uint64_t ms = 0;
-    const char *rest = strptime(get_text(object, name), "%Y-%m-%dT%H:%M:%S", &parts);
-    time_t seconds = rest != NULL ? timegm(&parts) : 0;
-    if (seconds <= 0) {
-        return (struct wall){0};
-    }
-    bool has_ms = rest[0] == '.' && strlen(rest) > 3 && str_to_u64(str_from(rest + 1, 3), &ms);
-    return (struct wall){seconds * SECOND_US + (has_ms ? (int64_t)ms * 1000 : 0)};
+    struct wall at;
+    return wall_parse(get_text(object, name), &at) && at.us >= SECOND_US ? at : (struct wall){0};
 }
 
 static void parse_attempt(const json_t *object, struct job_attempt *out)

@@ -88,7 +88,19 @@ static void the_calendar_is_that_of_the_c_library(void **state)
         assert_memory_equal(text + 4, expected, strlen(expected));
         int year = (text[0] - '0') * 1000 + (text[1] - '0') * 100 + (text[2] - '0') * 10 + (text[3] - '0');
         assert_int_equal(year, tm.tm_year + 1900);
+        struct wall parsed;
+        assert_true(wall_parse(text, &parsed));
+        assert_in_range(us - parsed.us, 0, 999);
     }
+}
+
+static void a_wall_time_is_read_with_or_without_milliseconds(void **state)
+{
+    struct wall at = {0};
+    assert_true(wall_parse("1970-01-01T00:00:02Z", &at) && at.us == 2000000);
+    assert_true(wall_parse("1970-01-01T00:00:02.345678Z", &at) && at.us == 2345000);
+    assert_false(wall_parse("1970-01-01", &at));
+    assert_false(wall_parse("", &at));
 }
 
 int main(void)
@@ -99,6 +111,7 @@ int main(void)
         cmocka_unit_test(times_are_compared_and_subtracted),
         cmocka_unit_test(a_wall_time_is_written_as_rfc_3339),
         cmocka_unit_test(the_calendar_is_that_of_the_c_library),
+        cmocka_unit_test(a_wall_time_is_read_with_or_without_milliseconds),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
