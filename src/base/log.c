@@ -68,28 +68,6 @@ bool log_enabled(enum log_level level)
     return (int)level >= atomic_load_explicit(&min_level, memory_order_relaxed);
 }
 
-bool log_level_parse(struct str s, enum log_level *out)
-{
-    static const struct {
-        struct str name;
-        enum log_level level;
-    } aliases[] = {
-        {STR_INIT("trace"), LOG_DEBUG}, {STR_INIT("warn"), LOG_WARNING}, {STR_INIT("dpanic"), LOG_PANIC}};
-    for (size_t i = 0; i < ARRAY_LENGTH(aliases); i++) {
-        if (str_eq_nocase(s, aliases[i].name)) {
-            *out = aliases[i].level;
-            return true;
-        }
-    }
-    for (size_t i = 0; i < ARRAY_LENGTH(level_names); i++) {
-        if (str_eq_nocase(s, str_of(level_names[i]))) {
-            *out = (enum log_level)i;
-            return true;
-        }
-    }
-    return false;
-}
-
 const char *log_level_name(enum log_level level)
 {
     return (size_t)level < ARRAY_LENGTH(level_names) ? level_names[level] : "unknown";

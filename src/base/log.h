@@ -71,8 +71,6 @@ struct log_tap *log_use(struct log_tap *new_tap);
 void log_set_level(enum log_level level);
 bool log_enabled(enum log_level level);
 
-/* Parses a level name, ignoring case. The aliases "warn", "trace" and "dpanic" are accepted too. */
-bool log_level_parse(struct str s, enum log_level *out) EA_MUST_CHECK;
 const char *log_level_name(enum log_level level);
 
 /*

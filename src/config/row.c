@@ -13,7 +13,7 @@ const struct config_choice config_choices_env[] = {
     {"benchmark", CONFIG_PRODUCTION, true},
     {NULL, 0, false},
 };
-static const struct config_choice config_choices_log_level[] = {
+const struct config_choice config_choices_log_level[] = {
     {"debug", LOG_DEBUG, false},     {"info", LOG_INFO, false},
     {"warning", LOG_WARNING, false}, {"error", LOG_ERROR, false},
     {"panic", LOG_PANIC, false},     {"fatal", LOG_FATAL, false},

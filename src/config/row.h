@@ -44,6 +44,7 @@ struct config_choice {
 
 /* The choices of the setting `env`, indexed by enum config_env. The array ends with a NULL name. */
 extern const struct config_choice config_choices_env[];
+extern const struct config_choice config_choices_log_level[]; /* the sidecar accepts the same names */
 
 struct config_row {
     int line; /* line in config.def, used to find the GROUP above the row */

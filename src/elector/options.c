@@ -276,11 +276,13 @@ static enum err read_value(struct options *options, const struct flag_row *row,
         *(enum log_format *)member = choice ? LOG_FORMAT_JSON : LOG_FORMAT_TEXT;
         return err;
     case LOG_LEVEL:
-        /* Accept "trace", which other electors use, as debug. */
-        choice = str_eq_nocase(str_of(source->value), STR("trace"));
-        return log_level_parse(choice ? STR("debug") : str_of(source->value), member)
-                   ? EA_OK
-                   : bad_value(error, source, "expected debug, info, warning, error, panic or fatal");
+        for (const struct config_choice *level = config_choices_log_level; level->name != NULL; level++) {
+            if (str_eq_nocase(str_of(source->value), str_of(level->name))) {
+                *(enum log_level *)member = (enum log_level)level->value;
+                return EA_OK;
+            }
+        }
+        return bad_value(error, source, "expected debug, info, warning, error, panic or fatal");
     }
     return EA_OK;
 }

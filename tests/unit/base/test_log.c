@@ -169,19 +169,9 @@ static void any_bytes_give_valid_lines(void **state)
     }
 }
 
-static void levels_are_read_by_name(void **state)
+static void levels_have_names(void **state)
 {
-    enum log_level level = LOG_FATAL;
-    for (int i = LOG_DEBUG; i <= LOG_FATAL; i++) {
-        assert_true(log_level_parse(str_of(log_level_name((enum log_level)i)), &level));
-        assert_int_equal(level, i);
-    }
-    assert_true(log_level_parse(STR("WARN"), &level) && level == LOG_WARNING);
-    assert_true(log_level_parse(STR("Info"), &level) && level == LOG_INFO);
-    assert_false(log_level_parse(STR("verbose"), &level));
-    assert_false(log_level_parse(STR(""), &level));
-    assert_false(log_level_parse((struct str){NULL, 0}, &level));
-    assert_int_equal(level, LOG_INFO);
+    assert_string_equal(log_level_name(LOG_WARNING), "warning");
     assert_string_equal(log_level_name((enum log_level)99), "unknown");
 }
 
@@ -269,7 +259,7 @@ int main(void)
         cmocka_unit_test(a_line_that_is_too_long_is_cut_and_says_so),
         cmocka_unit_test(at_every_length_a_line_is_whole_or_cut_and_valid),
         cmocka_unit_test(any_bytes_give_valid_lines),
-        cmocka_unit_test(levels_are_read_by_name),
+        cmocka_unit_test(levels_have_names),
         cmocka_unit_test(a_line_is_one_write_to_the_descriptor_and_leaves_errno),
         cmocka_unit_test(lines_that_nobody_reads_are_lost_and_counted),
     };

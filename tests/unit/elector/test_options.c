@@ -92,6 +92,14 @@ static void values_are_read_as_the_agents_are(void **state)
                         "ELECTOR_HEALTH_FILE begins or ends with a space, which becomes part of the value\n");
 }
 
+static void log_levels_have_the_agents_aliases(void **state)
+{
+    assert_int_equal(read_words(no_env, REQUIRED, "--log-level=WARN", NULL), EA_OK);
+    assert_int_equal(options.log_level, LOG_WARNING);
+    assert_int_equal(read_words(no_env, REQUIRED, "--log-level=dpanic", NULL), EA_OK);
+    assert_int_equal(options.log_level, LOG_PANIC);
+}
+
 static void misspelt_variables_are_warned_of_and_those_of_others_are_not(void **state)
 {
     char *env[] = {W("ELECTOR_STRATGY=renew"),
@@ -241,6 +249,7 @@ int main(void)
         cmocka_unit_test(variables_work_and_flags_win),
         cmocka_unit_test(an_empty_variable_is_not_set),
         cmocka_unit_test(values_are_read_as_the_agents_are),
+        cmocka_unit_test(log_levels_have_the_agents_aliases),
         cmocka_unit_test(misspelt_variables_are_warned_of_and_those_of_others_are_not),
         cmocka_unit_test(what_platforms_inject_leaves_an_application_its_ports),
         cmocka_unit_test(without_a_pod_name_the_host_has_one),
