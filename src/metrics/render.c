@@ -420,21 +420,6 @@ static void group_samples(struct scrape *scrape, enum metrics_id id)
     }
 }
 
-static void samples_shard_reassignments(struct scrape *scrape)
-{
-    group_samples(scrape, METRICS_ID_shard_reassignments);
-}
-
-static void samples_shard_failures(struct scrape *scrape)
-{
-    group_samples(scrape, METRICS_ID_shard_failures);
-}
-
-static void samples_group_members(struct scrape *scrape)
-{
-    group_samples(scrape, METRICS_ID_group_members);
-}
-
 static void samples_group_shards(struct scrape *scrape)
 {
     for (size_t i = 0; i < scrape->groups.n; i++) {
@@ -478,31 +463,6 @@ static void job_samples(struct scrape *scrape, enum metrics_id id)
             end_sample(scrape, job->failed_attempts);
         }
     }
-}
-
-static void samples_job_state(struct scrape *scrape)
-{
-    job_samples(scrape, METRICS_ID_job_state);
-}
-
-static void samples_job_failed_attempts(struct scrape *scrape)
-{
-    job_samples(scrape, METRICS_ID_job_failed_attempts);
-}
-
-static void samples_job_succeeded(struct scrape *scrape)
-{
-    job_samples(scrape, METRICS_ID_job_succeeded);
-}
-
-static void samples_job_failed(struct scrape *scrape)
-{
-    job_samples(scrape, METRICS_ID_job_failed);
-}
-
-static void samples_job_due(struct scrape *scrape)
-{
-    job_samples(scrape, METRICS_ID_job_due);
 }
 
 static void dropped_sample(struct scrape *scrape, const char *type, uint64_t n)
@@ -751,9 +711,14 @@ static void sample_number(struct scrape *scrape, enum metrics_id id)
 void metrics_render(struct metrics *metrics, const struct metrics_gauges *gauges, bool openmetrics,
                     struct buf *out)
 {
-    static void (*const samples[METRICS_FAMILY_COUNT])(struct scrape *scrape) = {
-#define METRIC(id, ...) [METRICS_ID_##id] = samples_##id,
-#define NUMBER(...)     /* NUMBER rows use sample_number(). */
+    static const struct {
+        void (*own)(struct scrape *scrape);
+        void (*shared)(struct scrape *scrape, enum metrics_id id);
+    } samples[METRICS_FAMILY_COUNT] = {
+#define METRIC(id, ...)       [METRICS_ID_##id] = {.own = samples_##id},
+#define NUMBER(id, ...)       [METRICS_ID_##id] = {.shared = sample_number},
+#define GROUP_METRIC(id, ...) [METRICS_ID_##id] = {.shared = group_samples},
+#define JOB_METRIC(id, ...)   [METRICS_ID_##id] = {.shared = job_samples},
 #include "metrics/metrics.def"
     };
     struct process_stats process;
@@ -771,10 +736,10 @@ void metrics_render(struct metrics *metrics, const struct metrics_gauges *gauges
     pthread_mutex_lock(&metrics->jobs_lock);
     for (enum metrics_id i = 0; i < METRICS_FAMILY_COUNT; i++) {
         metrics_family_head(&metrics_families[i], openmetrics, out);
-        if (samples[i] != NULL) {
-            samples[i](&scrape);
+        if (samples[i].own != NULL) {
+            samples[i].own(&scrape);
         } else {
-            sample_number(&scrape, i);
+            samples[i].shared(&scrape, i);
         }
     }
     pthread_mutex_unlock(&metrics->jobs_lock);

@@ -11,7 +11,7 @@ import yaml
 from harness.electctl import Electctl
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-DECLARED = re.findall(r'^(?:METRIC|NUMBER)\(\w+, \w+, "(\w+)"', (ROOT / "src/metrics/metrics.def").read_text(), re.M)
+DECLARED = re.findall(r'^(?:\w*METRIC|NUMBER)\(\w+, \w+, "(\w+)"', (ROOT / "src/metrics/metrics.def").read_text(), re.M)
 ALERTS = ROOT / "deploy/prometheus/alerts.yaml"
 DASHBOARD = json.loads((ROOT / "deploy/grafana/election-agent.json").read_text())
 RENAMED = {"ElectionAgentCannotDecide": "ElectionAgentStoreUnavailable", "ElectionStoreNodeStaysInDoubt": "ElectionStoreNodeStuckRecovering",
