@@ -12,7 +12,7 @@
  */
 #define YIELD_HANDOVER_MS 1500
 
-/* --- Questions, which change nothing. The caller holds the lock. --- */
+/* --- Predicates and lookups, which change nothing. The caller holds the lock. --- */
 
 static struct departure *departure_of(const struct waiter *waiter)
 {

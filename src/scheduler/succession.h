@@ -37,8 +37,8 @@ void succession_resume(struct waiter *waiter, uint64_t token);
  * this agent during the current lease count.
  */
 bool succession_client_renewed(struct waiter *waiter);
-/* Returns whether the store has reported that the lease ended in any way other than by a handover. */
-bool succession_lease_has_ended(struct waiter *waiter);
+/* Call after succession_end() if another lease has replaced this one before its deadline. */
+void succession_note_replaced(struct waiter *waiter);
 
 bool succession_find_challenger(struct waiter *waiter, struct succession_challenger *out);
 /* Asks other agents to confirm that their candidates still want to replace this leader. */
