@@ -60,7 +60,7 @@ void application_init(struct application *application, const struct application_
 /* Cancels polling. */
 void application_fini(struct application *application);
 
-/* Starts a read of this pod into `call`. Every read of the sidecar's own pod starts here. */
+/* Starts a read of this pod into `call`. */
 void application_read_pod(const struct application *application, struct kube_pod_call *call,
                           void (*done)(struct kube_pod_call *call), void *user);
 

@@ -9,15 +9,16 @@ struct eligibility eligibility_decide(const struct eligibility_inputs *inputs)
 {
     bool is_in_doubt = inputs->application == APPLICATION_IN_DOUBT && !inputs->is_stopping;
     struct eligibility result = {.may_lead = inputs->application == APPLICATION_WORKING,
-                                 .check = RELEASE_CHECK_IDLE};
+                                 .next_check = RELEASE_CHECK_IDLE};
     if (is_in_doubt && inputs->holds_lease) {
         /* The holder leads until a check shows that it can release the Lease. */
-        result.check = RELEASE_CHECK_HOLDING;
+        result.next_check = RELEASE_CHECK_HOLDING;
         result.may_lead = inputs->permission != RELEASE_ALLOWED;
     } else if (is_in_doubt && !inputs->lease_exists) {
         /* Only the delayed check counts, so that other pods have time to create the Lease. */
-        result.check = RELEASE_CHECK_NO_LEASE;
-        result.may_lead = inputs->check == RELEASE_CHECK_NO_LEASE && inputs->permission == RELEASE_DENIED;
+        result.next_check = RELEASE_CHECK_NO_LEASE;
+        result.may_lead =
+            inputs->current_check == RELEASE_CHECK_NO_LEASE && inputs->permission == RELEASE_DENIED;
     }
     result.may_lead = result.may_lead && inputs->is_healthy;
     return result;

@@ -13,13 +13,13 @@ struct eligibility_inputs {
     bool is_stopping;
     bool holds_lease;
     bool lease_exists;
-    enum release_check_case check; /* The check in progress, and what it has found. */
-    enum release_permission permission;
+    enum release_check_case current_check;
+    enum release_permission permission; /* What the current check has found. */
 };
 
 struct eligibility {
     bool may_lead;
-    enum release_check_case check; /* The check to run from now on. */
+    enum release_check_case next_check;
 };
 
 struct eligibility eligibility_decide(const struct eligibility_inputs *inputs);

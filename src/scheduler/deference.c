@@ -33,6 +33,11 @@ void deference_note_leader(struct deference *deference, uint64_t name_hash, uint
     }
 }
 
+void deference_note_handover(struct deference *deference, uint64_t token)
+{
+    deference->successor_token = token;
+}
+
 void deference_note_vacancy(struct deference *deference)
 {
     if (deference->state == DEFERENCE_TO_SUCCESSOR) {

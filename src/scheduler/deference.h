@@ -2,7 +2,10 @@
  * A former leader does not preempt the candidate that it made way for, even if its own priority is better.
  * Otherwise it would undo a step-down or a handover.
  *
- *   NONE ──steps down──► TO_NEXT_LEADER ──reads a lease──► TO_SUCCESSOR ──vacancy or another leader──► NONE
+ *   NONE            -> TO_NEXT_LEADER   It steps down, or assumes a handover.
+ *   TO_NEXT_LEADER  -> TO_SUCCESSOR     It reads a lease, other than an interim leader's.
+ *   TO_SUCCESSOR    -> NONE             It sees a vacancy, or another leader.
+ *   any state       -> NONE             It leads again, or its assumption is retracted.
  *
  * The struct is part of a waiter, and the scheduler's lock protects it while the waiter is in a queue. A zeroed
  * struct defers to nobody.
@@ -24,8 +27,8 @@ struct deference {
     /* The lease was replaced before it expired, which suggests a handover. A late event can disprove that. */
     bool is_assumed;
     uint64_t successor_hash; /* Of the successor's name. Applies in DEFERENCE_TO_SUCCESSOR. */
-    uint64_t
-        successor_token; /* The successor's latest lease, or 0. That lease is protected in every state. */
+    /* The successor's latest lease, or 0. That lease is protected in every state. */
+    uint64_t successor_token;
 };
 
 void deference_step_down(struct deference *deference);
@@ -37,6 +40,8 @@ void deference_retract_assumption(struct deference *deference);
  * candidate is still in progress.
  */
 void deference_note_leader(struct deference *deference, uint64_t name_hash, uint64_t token, bool is_interim);
+/* Call if the store reports that the lease was handed over, with the new fencing token. */
+void deference_note_handover(struct deference *deference, uint64_t token);
 void deference_note_vacancy(struct deference *deference);
 /* Call when the former leader leads again. */
 void deference_end(struct deference *deference);

@@ -19,8 +19,8 @@ enum pg_state { PG_STARTING, PG_START_FAILED, PG_UP, PG_RECONNECTING, PG_DOWN };
 
 enum pg_state_event {
     PG_CONNECTION_VERIFIED,
-    PG_CONNECTION_LOST, /* or it must be verified again */
-    PG_FAILURE_REPORTED,
+    PG_CONNECTION_LOST,  /* or it must be verified again */
+    PG_FAILURE_REPORTED, /* only after PG_CONNECTION_LOST, if the store was up */
 };
 
 void pg_state_init(struct sm *state);

@@ -19,7 +19,7 @@
 static void a_pod_in_doubt_leads_only_if_it_cannot_release_the_lease(void **state)
 {
     static const struct {
-        /* is_healthy, application, is_stopping, holds_lease, lease_exists, check, permission */
+        /* is_healthy, application, is_stopping, holds_lease, lease_exists, current_check, permission */
         struct eligibility_inputs inputs;
         struct eligibility expected;
     } rows[] = {
@@ -41,7 +41,8 @@ static void a_pod_in_doubt_leads_only_if_it_cannot_release_the_lease(void **stat
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct eligibility result = eligibility_decide(&rows[i].inputs);
-        if (result.may_lead != rows[i].expected.may_lead || result.check != rows[i].expected.check) {
+        if (result.may_lead != rows[i].expected.may_lead ||
+            result.next_check != rows[i].expected.next_check) {
             fail_msg("wrong result in row %zu", i);
         }
     }
