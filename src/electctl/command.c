@@ -6,9 +6,9 @@
 
 #include "base/mem.h"
 #include "config/suggest.h"
-#include "electctl/replica_shell.h"
-#include "electctl/target.h"
-#include "electctl/variables.h"
+#include "electctl/destination/replica_shell.h"
+#include "electctl/destination/settings.h"
+#include "electctl/destination/variables.h"
 #include "electctl/version.h"
 #include "election.h"
 

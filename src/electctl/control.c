@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "electctl/destination/settings.h"
 #include "electctl/output.h"
 #include "electctl/session.h"
 #include "electctl/standby.h"
-#include "electctl/target.h"
 
 struct control_options {
     char *name;

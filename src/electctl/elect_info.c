@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "core/pause_name.h"
 #include "core/peer_message.h"
-#include "electctl/jobs.h"
+#include "electctl/job_commands/jobs.h"
 #include "electctl/output.h"
 #include "electctl/session.h"
 #include "electctl/standby.h"

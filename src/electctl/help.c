@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "config/value.h"
-#include "electctl/jobs.h"
+#include "electctl/job_commands/jobs.h"
 
 #define COLUMNS 80
 #define INDENT  6

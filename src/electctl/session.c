@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "electctl/target.h"
+#include "electctl/destination/settings.h"
 
 /*
  * The timeout of a request to an agent. It is well above the agent's own redis.operation_timeout, which is 3

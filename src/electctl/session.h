@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "electctl/direct_watch.h"
+#include "electctl/direct/watch.h"
 #include "electctl/output.h"
 
 struct ctl_session {

@@ -9,8 +9,8 @@
 #include "agent_client/agent_client.h"
 #include "base/mem.h"
 #include "core/shards/plan.h"
+#include "electctl/destination/settings.h"
 #include "electctl/session.h"
-#include "electctl/target.h"
 
 #define SNAPSHOT_TIMEOUT_MS 30000
 

@@ -8,9 +8,9 @@
 
 #include "agent_client/agent_client.h"
 #include "base/mem.h"
+#include "electctl/destination/settings.h"
 #include "electctl/output.h"
 #include "electctl/session.h"
-#include "electctl/target.h"
 
 struct watch_command {
     const struct invocation *invocation;

@@ -10,11 +10,11 @@
 #include "base/log.h"
 #include "client/settings.h"
 #include "core/names.h"
-#include "electctl/direct.h"
+#include "electctl/destination/settings.h"
+#include "electctl/direct/direct.h"
 #include "electctl/leaders.h"
 #include "electctl/output.h"
 #include "electctl/standby.h"
-#include "electctl/target.h"
 #include "net/loop.h"
 #include "store/redis/doctor/examine.h"
 

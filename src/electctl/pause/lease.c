@@ -5,7 +5,7 @@
 #include "core/lease.h"
 #include "core/pause_name.h"
 #include "electctl/drain_result.h"
-#include "electctl/jobs_session.h"
+#include "electctl/job_commands/session.h"
 #include "electctl/run/plan.h"
 #include "jobs/state.h"
 

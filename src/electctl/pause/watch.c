@@ -2,7 +2,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "electctl/direct_json.h"
+#include "electctl/direct/json.h"
 #include "electctl/doctor/metrics_parser.h"
 
 #define OPEN_MS   3000

@@ -10,7 +10,7 @@
 #include "client/job.h"
 #include "core/names.h"
 #include "electctl/command.h"
-#include "electctl/target.h"
+#include "electctl/destination/settings.h"
 
 /* --- callbacks, called on libelection's threads --- */
 

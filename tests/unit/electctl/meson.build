@@ -1,11 +1,11 @@
 foreach path : [
   'test_candidate_name',
   'test_command',
-  'test_target',
-  'test_direct_watch',
   'bench/test_histogram',
   'bench/test_load',
   'bench/test_safety_check',
+  'destination/test_destination',
+  'direct/test_watch',
   'doctor/test_metrics_parser',
   'pause/test_lease',
   'pause/test_selection',

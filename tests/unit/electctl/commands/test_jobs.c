@@ -4,7 +4,7 @@
 #include <poll.h>
 
 #include "base/clock.h"
-#include "electctl/jobs_lease.h"
+#include "electctl/job_commands/lease.h"
 
 /* A record is JSON in a JSON string. */
 #define KEY(name)         "\\'" #name "\\':"

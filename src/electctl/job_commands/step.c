@@ -1,6 +1,6 @@
-#include "electctl/jobs_step.h"
+#include "electctl/job_commands/step.h"
 
-#include "electctl/jobs_lease.h"
+#include "electctl/job_commands/lease.h"
 
 /* Added to the time in which a runner takes its lease back, for a renewal of the pause afterward. */
 #define RENEWAL_MARGIN_MS 2000

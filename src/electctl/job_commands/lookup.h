@@ -1,7 +1,7 @@
-/* Finds jobs in the list of all jobs. The rules of jobs_session.h apply. */
+/* Finds jobs in the list of all jobs. The rules of job_commands/session.h apply. */
 #pragma once
 
-#include "electctl/jobs_session.h"
+#include "electctl/job_commands/session.h"
 
 /*
  * Appends the rows of ListJobs that --all covers to `rows`, and names the kinds that it leaves out. Prints an

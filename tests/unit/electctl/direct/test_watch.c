@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "electctl/direct_watch.h"
+#include "electctl/direct/watch.h"
 
 struct watch_row {
     const char *kind;

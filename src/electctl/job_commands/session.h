@@ -35,7 +35,7 @@ struct ctl_job {
     const char *name;         /* NULL while the command lists the jobs */
     struct job_record record; /* as last read */
     const char *last_note;    /* its format */
-    /* The command's lease (jobs_lease.h). */
+    /* The command's lease (job_commands/lease.h). */
     char candidate[sizeof JOBS_CANDIDATE_PREFIX + 8];
     uint64_t token;
     bool has_lost_campaign;   /* since the last release */

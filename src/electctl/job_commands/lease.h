@@ -1,10 +1,10 @@
 /*
  * The short lease under which `electctl jobs` writes a job's record. The functions follow the rules of
- * jobs_session.h.
+ * job_commands/session.h.
  */
 #pragma once
 
-#include "electctl/jobs_session.h"
+#include "electctl/job_commands/session.h"
 
 struct jobs_campaign {
     bool waits;     /* if false, a lease that is unavailable is an error */

@@ -1,4 +1,4 @@
-#include "electctl/direct_json.h"
+#include "electctl/direct/json.h"
 
 #include <inttypes.h>
 

@@ -1,7 +1,7 @@
-/* Reports the result of the run that `electctl jobs run` has requested. The rules of jobs_session.h apply. */
+/* Reports the result of the run that `electctl jobs run` has requested. The rules of job_commands/session.h apply. */
 #pragma once
 
-#include "electctl/jobs_session.h"
+#include "electctl/job_commands/session.h"
 
 /* Waits for the attempt that serves the request in job->record, and prints its result or an error. */
 enum outcome jobs_run_follow(struct ctl_job *job);

@@ -1,10 +1,10 @@
-#include "electctl/jobs_change.h"
+#include "electctl/job_commands/change.h"
 
 #include "base/mem.h"
 #include "electctl/interrupt.h"
-#include "electctl/jobs_lookup.h"
-#include "electctl/jobs_run.h"
-#include "electctl/jobs_step.h"
+#include "electctl/job_commands/lookup.h"
+#include "electctl/job_commands/run.h"
+#include "electctl/job_commands/step.h"
 
 #define EVENT_POLL_MS 5
 #define SILENT_MS     1000 /* a request that fails after this long has probably timed out */

@@ -1,7 +1,7 @@
-#include "electctl/direct_watch.h"
+#include "electctl/direct/watch.h"
 
 #include "base/mem.h"
-#include "electctl/direct_json.h"
+#include "electctl/direct/json.h"
 
 #define PAGE_SIZE 1000
 #define WAIT_MS   100

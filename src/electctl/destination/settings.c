@@ -1,4 +1,4 @@
-#include "electctl/target.h"
+#include "electctl/destination/settings.h"
 
 #include <stdio.h>
 

@@ -1,4 +1,4 @@
-#include "electctl/direct.h"
+#include "electctl/direct/direct.h"
 
 #include <stdlib.h>
 
@@ -7,10 +7,10 @@
 #include "base/mem.h"
 #include "client/settings.h"
 #include "core/peer_message.h"
-#include "electctl/direct_json.h"
+#include "electctl/destination/settings.h"
+#include "electctl/direct/json.h"
 #include "electctl/output.h"
 #include "electctl/standby.h"
-#include "electctl/target.h"
 
 #define CONNECT_MS      5000
 #define CONNECT_POLL_MS 2

@@ -1,6 +1,6 @@
-#include "electctl/jobs_run.h"
+#include "electctl/job_commands/run.h"
 
-#include "electctl/jobs.h"
+#include "electctl/job_commands/jobs.h"
 #include "jobs/change.h"
 
 #define START_NOTE_MS 3000

@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "electctl/replica_shell.h"
-#include "electctl/target.h"
+#include "electctl/destination/replica_shell.h"
+#include "electctl/destination/settings.h"
 
 #define W(word) ((char[]){word})
 #define STORE   W("ELECTCTL_STORE=redis://db")

@@ -1,11 +1,11 @@
 /*
  * The change of one job by `electctl jobs run`, `pause`, `resume` or `forget`. It advances in steps, so that a
- * command can wait for several jobs at once. The rules of jobs_session.h apply.
+ * command can wait for several jobs at once. The rules of job_commands/session.h apply.
  */
 #pragma once
 
-#include "electctl/jobs_change.h"
-#include "electctl/jobs_session.h"
+#include "electctl/job_commands/change.h"
+#include "electctl/job_commands/session.h"
 
 enum jobs_phase {
     JOBS_PHASE_CHECK,    /* try the change without the lease, so that a rejected one creates nothing */

@@ -1,11 +1,11 @@
-#include "electctl/variables.h"
+#include "electctl/destination/variables.h"
 
 #include <stdio.h>
 
 #include "base/mem.h"
 #include "config/store_url.h"
 #include "config/suggest.h"
-#include "electctl/target.h"
+#include "electctl/destination/settings.h"
 
 #define SHOWN_BYTES 80
 #define TYPOS_MAX   2

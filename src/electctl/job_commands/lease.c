@@ -1,4 +1,4 @@
-#include "electctl/jobs_lease.h"
+#include "electctl/job_commands/lease.h"
 
 #include "core/names.h"
 #include "electctl/interrupt.h"

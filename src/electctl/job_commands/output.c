@@ -1,4 +1,4 @@
-#include "electctl/jobs.h"
+#include "electctl/job_commands/jobs.h"
 
 #include <stdio.h>
 #include <stdlib.h>

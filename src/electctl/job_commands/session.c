@@ -1,4 +1,4 @@
-#include "electctl/jobs_session.h"
+#include "electctl/job_commands/session.h"
 
 #include <poll.h>
 #include <stdarg.h>

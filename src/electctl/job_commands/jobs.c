@@ -1,10 +1,10 @@
 /* electctl jobs: its arguments, the list of jobs, and `jobs show`. */
-#include "electctl/jobs.h"
+#include "electctl/job_commands/jobs.h"
 
 #include "base/mem.h"
 #include "core/names.h"
-#include "electctl/jobs_change.h"
-#include "electctl/jobs_lookup.h"
+#include "electctl/job_commands/change.h"
+#include "electctl/job_commands/lookup.h"
 
 /* Records are kept for at least 400 days after a write, so the record outlives any pause. */
 #define PAUSE_MAX_US (CONFIG_HOUR_US * 24 * 30)

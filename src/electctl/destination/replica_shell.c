@@ -1,11 +1,11 @@
-#include "electctl/replica_shell.h"
+#include "electctl/destination/replica_shell.h"
 
 #include "base/env.h"
 #include "base/mem.h"
 #include "base/postgres_url.h"
 #include "config/store_url.h"
+#include "electctl/destination/settings.h"
 #include "electctl/request.h"
-#include "electctl/target.h"
 
 #define PROBE_TIMEOUT_MS 10000 /* as for any request, so that a slow agent remains the destination */
 

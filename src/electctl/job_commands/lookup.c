@@ -1,4 +1,4 @@
-#include "electctl/jobs_lookup.h"
+#include "electctl/job_commands/lookup.h"
 
 #include "core/names.h"
 

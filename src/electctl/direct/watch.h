@@ -2,7 +2,7 @@
 #pragma once
 
 #include "core/names.h"
-#include "electctl/direct.h"
+#include "electctl/direct/direct.h"
 
 /* Receives an event, which is valid during the call. Returns false to end the stream. */
 typedef bool direct_emit(void *user, const json_t *event);
