@@ -6,9 +6,8 @@
 
 #include "base/mem.h"
 #include "config/suggest.h"
-#include "electctl/destination/replica_shell.h"
-#include "electctl/destination/settings.h"
-#include "electctl/destination/variables.h"
+#include "electctl/destination/destination.h"
+#include "electctl/destination/probe.h"
 #include "electctl/version.h"
 #include "election.h"
 
@@ -41,8 +40,9 @@ const struct option options_global[] = {
     OPTION_END(struct global_options)};
 
 const struct command commands[] = {
-#define C(name, function, options, store, min_args, max_args, arguments, summary, example) \
-    {name, command_##function, options_##options, store, min_args, max_args, arguments, summary, example},
+#define C(name, function, options, rule, min_args, max_args, arguments, summary, example) \
+    {name,     command_##function, options_##options, RULE_##rule, min_args,              \
+     max_args, arguments,          summary,           example},
 #include "electctl/commands.def"
 #undef C
     {.name = NULL}};
@@ -75,6 +75,11 @@ int command_print(struct buf *text, int code)
 }
 
 /* --- command lookup --- */
+
+bool command_accepts_store(const struct command *command)
+{
+    return command->rule != RULE_NO_DESTINATION && command->rule != RULE_AGENT_ONLY;
+}
 
 bool command_is_in_group(const struct command *command, const char *group)
 {
@@ -147,7 +152,7 @@ static enum err check_arguments(const struct invocation *invocation, struct erro
 {
     const struct command *command = invocation->command;
     uint64_t store = invocation->options[OPTIONS_STORE].given;
-    if (!command->store && store != 0) {
+    if (!command_accepts_store(command) && store != 0) {
         return error_set(error, EA_CONFIG, "--%s: not supported by electctl %s; use --host with an agent",
                          options_store[__builtin_ctzll(store)].value.key, command->name);
     }
@@ -293,11 +298,7 @@ static int run(struct invocation *invocation, char **argv, char **env)
     }
     invocation->global = invocation->options[OPTIONS_GLOBAL].values;
     invocation->command_options = invocation->options[OPTIONS_COMMAND].values;
-    if (err == EA_OK) {
-        target_fall_back(invocation, replica_shell_has_agent);
-        err = replica_shell_apply(invocation, env, replica_shell_has_agent, &error);
-    }
-    if (err != EA_OK || variables_check(invocation, env, &error) != EA_OK) {
+    if (err != EA_OK || destination_resolve(invocation, env, probe_finds_agent, &error) != EA_OK) {
         return command_fail(&error);
     }
     return invocation->command->run(invocation);

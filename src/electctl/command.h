@@ -38,6 +38,30 @@ struct global_options {
     char *bearer;
 };
 
+/* How a command treats ELECTCTL_STORE. Under every rule, an option overrides a variable. */
+enum destination_rule {
+    RULE_NO_DESTINATION, /* needs neither an agent nor a store */
+    RULE_AGENT_ONLY,     /* cannot use a store */
+    /* Prefers the default agent even while it is down, because health checks must then fail. */
+    RULE_AGENT_FIRST,
+    /* Prefers the default agent if it responds. Earlier releases always used it, and scripts rely on that. */
+    RULE_PROBE_FIRST,
+    RULE_STORE_FIRST,    /* prefers the store to the default agent */
+    RULE_STORE_OVER_HOST /* prefers the store even to ELECTCTL_HOST */
+};
+
+/* Where a command sends its requests. destination_choose() decides that once, before the command runs. */
+enum destination {
+    DESTINATION_UNUSED,         /* the command needs none */
+    DESTINATION_MISSING,        /* the host is "none", and there is no store that the command can use */
+    DESTINATION_DEFAULT_AGENT,  /* localhost:8080 */
+    DESTINATION_AGENTS,         /* the agents that the user has specified */
+    DESTINATION_STORE,          /* the store that the user has specified */
+    DESTINATION_FALLBACK_STORE, /* the same, because the default agent does not respond */
+    DESTINATION_REPLICA_STORE,  /* the store in the agent's variables (destination/replica_shell.h) */
+    DESTINATION_CONFLICT        /* options specify both agents and a store, which only `doctor` accepts */
+};
+
 enum { OPTIONS_COMMAND, OPTIONS_GLOBAL, OPTIONS_STORE, OPTIONS_COUNT };
 
 struct invocation {
@@ -47,16 +71,15 @@ struct invocation {
     const void *command_options; /* the struct that the command's option table fills */
     char **args;                 /* positional arguments after the command's name; ends with NULL */
     int n_args;
-    char **after_dashes;          /* the part of `args` that followed "--", or NULL */
-    bool is_default_agent_absent; /* set by target_fall_back() and replica_shell_apply() */
-    bool uses_agent_variables;    /* set by replica_shell_apply() */
+    char **after_dashes; /* the part of `args` that followed "--", or NULL */
+    enum destination destination;
 };
 
 struct command {
     const char *name;                                /* one word, or two as in "elect leader" */
     int (*run)(const struct invocation *invocation); /* returns the exit status */
     const struct option *options;
-    bool store; /* the command accepts the store options */
+    enum destination_rule rule;
     int min_args;
     int max_args; /* maximum number of positional arguments; -1 if unlimited */
     const char *arguments;
@@ -67,6 +90,9 @@ struct command {
 extern const struct command commands[]; /* ends with an entry whose name is NULL */
 extern const struct option options_global[];
 extern const struct option options_store[];
+
+/* Whether the command accepts the store options. */
+bool command_accepts_store(const struct command *command);
 
 /* Whether the command has a two-word name that starts with `group`, such as "elect". */
 bool command_is_in_group(const struct command *command, const char *group);
@@ -97,8 +123,8 @@ void help_write(const struct command *command, struct buf *out);
 /* Ends the current line, and appends an indented paragraph. */
 void help_write_wrapped(struct str text, struct buf *out);
 
-#define C(name, function, options, store, min_args, max_args, arguments, summary, example) \
-    extern const struct option options_##options[];                                        \
+#define C(name, function, options, rule, min_args, max_args, arguments, summary, example) \
+    extern const struct option options_##options[];                                       \
     int command_##function(const struct invocation *invocation);
 #include "electctl/commands.def"
 #undef C

@@ -156,7 +156,7 @@ static void complete(char *const *args, struct buf *out)
         if (state.command != NULL) {
             complete_option(out, &state, state.command->options);
         }
-        if (state.command != NULL && state.command->store) {
+        if (state.command != NULL && command_accepts_store(state.command)) {
             complete_option(out, &state, options_store);
         }
         complete_option(out, &state, options_global);

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "electctl/destination/settings.h"
+#include "electctl/destination/destination.h"
 #include "electctl/output.h"
 #include "electctl/session.h"
 #include "electctl/standby.h"
@@ -55,14 +55,14 @@ static int finish_status(struct ctl_session *session, enum outcome outcome)
 
 static bool selects_stored_state(const struct invocation *invocation)
 {
-    return target_is_store(invocation) || invocation->options[OPTIONS_COMMAND].given != 0;
+    return destination_is_store(invocation->destination) || invocation->options[OPTIONS_COMMAND].given != 0;
 }
 
 static enum err check_stored_state(const struct invocation *invocation, struct error *error)
 {
     const struct control_options *options = invocation->command_options;
     char *const *args = invocation->args;
-    if (!target_is_store(invocation)) {
+    if (!destination_is_store(invocation->destination)) {
         return error_set(error, EA_CONFIG, "--name: requires --store; an agent uses its own name");
     }
     if (invocation->n_args > 0 && strcmp(args[0], "active") != 0 && strcmp(args[0], "standby") != 0) {

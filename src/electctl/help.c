@@ -122,7 +122,8 @@ void help_write(const struct command *command, struct buf *out)
             jobs_write_help(out);
         }
         write_options("Options", command->options, "", out);
-        write_options("Store options", command->store ? options_store : options_none, "", out);
+        write_options("Store options", command_accepts_store(command) ? options_store : options_none, "",
+                      out);
     }
     write_options("Global options", options_global, is_run || is_pause ? "output" : "", out);
     buf_format(out, "  --help, --version\n%s", is_run ? run_statuses : is_pause ? pause_statuses : statuses);

@@ -22,6 +22,8 @@ electctl_lib = static_library(
     'command.c',
     'completion.c',
     'control.c',
+    'destination/destination.c',
+    'destination/probe.c',
     'destination/replica_shell.c',
     'destination/settings.c',
     'destination/variables.c',

@@ -20,8 +20,8 @@ void session_open_for(struct ctl_session *session, const struct invocation *invo
     struct error error = ERROR_NONE;
     *session =
         (struct ctl_session){.invocation = invocation, .kind = invocation->global->kind, .access = access};
-    struct election_config config = {.store = NULL};
-    enum err err = invocation->command->store ? target_select(&config, invocation, NULL, &error) : EA_OK;
+    struct election_config config;
+    enum err err = settings_for_destination(&config, invocation, NULL, &error);
     if (err == EA_OK) {
         err = config.store != NULL
                   ? direct_open(&session->direct, invocation, &config, access, &error)
@@ -30,7 +30,7 @@ void session_open_for(struct ctl_session *session, const struct invocation *invo
     }
     if (err != EA_OK) {
         session->response = (struct ctl_response){.err = err == EA_INVALID ? EA_CONFIG : err, .result = err};
-        target_translate(invocation, session->response.error.text, sizeof error.text, error.text);
+        settings_translate(invocation, session->response.error.text, sizeof error.text, error.text);
     }
 }
 

@@ -9,7 +9,7 @@
 #include "agent_client/agent_client.h"
 #include "base/mem.h"
 #include "core/shards/plan.h"
-#include "electctl/destination/settings.h"
+#include "electctl/destination/destination.h"
 #include "electctl/session.h"
 
 #define SNAPSHOT_TIMEOUT_MS 30000
@@ -235,7 +235,7 @@ int shard_groups_list(const struct invocation *invocation)
     struct error error = ERROR_NONE;
     struct group_listing listing = {.invocation = invocation, .timeout = {.fire = on_timeout}};
     arena_init(&listing.arena, NULL, 0);
-    if (target_is_store(invocation)) {
+    if (destination_is_store(invocation->destination)) {
         listing.outcome = session_watch_store(invocation, (struct election_name){STR("*"), STR("")},
                                               handle_event, &listing);
     } else if (read_snapshot(&listing, &error) != EA_OK) {

@@ -8,7 +8,7 @@
 
 #include "agent_client/agent_client.h"
 #include "base/mem.h"
-#include "electctl/destination/settings.h"
+#include "electctl/destination/destination.h"
 #include "electctl/output.h"
 #include "electctl/session.h"
 
@@ -160,7 +160,7 @@ int command_watch(const struct invocation *invocation)
                                  .raw = on_event,
                                  .broken = on_broken,
                                  .user = &watch};
-    if (target_is_store(invocation)) {
+    if (destination_is_store(invocation->destination)) {
         return (int)session_watch_store(invocation, (struct election_name){stream.kind, stream.election},
                                         handle_event, &watch);
     }

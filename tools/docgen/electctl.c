@@ -45,7 +45,8 @@ static enum err write_commands(struct buf *out)
             add(out, " Ar ");
             gen_docs_man_name(out, command->arguments);
         }
-        buf_format(&words, "%s.%s", command->summary, command->store ? " Accepts the store options." : "");
+        buf_format(&words, "%s.%s", command->summary,
+                   command_accepts_store(command) ? " Accepts the store options." : "");
         add(out, "\n");
         gen_docs_man_text(out, buf_str(&words));
         buf_fini(&words);

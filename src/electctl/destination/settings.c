@@ -4,9 +4,10 @@
 
 #include "base/postgres_url.h"
 #include "client/setting_names.h"
+#include "electctl/destination/destination.h"
 #include "store/postgres/options.h"
 
-struct target_options {
+struct store_settings {
     char *store;
     char *redis;
     int64_t holdoff_us;
@@ -28,27 +29,27 @@ static const struct config_choice layout_choices[] = {{"auto", ELECTION_REDIS_AU
                                                       {NULL, 0, false}};
 
 const struct option options_store[] = {
-    OPTION(TEXT, struct target_options, store, 0, "store", "URL,...", NULL,
+    OPTION(TEXT, struct store_settings, store, 0, "store", "URL,...", NULL,
            "Connect directly to this store, given as in the agent's EA_STORE", .variable = "ELECTCTL_STORE",
            .flags = CONFIG_TRIMMED),
-    OPTION(TEXT, struct target_options, redis, 0, "redis", "URL,...", NULL, "Alias for --store",
+    OPTION(TEXT, struct store_settings, redis, 0, "redis", "URL,...", NULL, "Alias for --store",
            .variable = "ELECTCTL_REDIS", .flags = CONFIG_TRIMMED),
-    OPTION(TEXT, struct target_options, prefix, 0, "key-prefix", "TEXT", "ela",
+    OPTION(TEXT, struct store_settings, prefix, 0, "key-prefix", "TEXT", "ela",
            "Prefix of the Redis keys or PostgreSQL tables. Must match the agents' key_prefix",
            .variable = "ELECTCTL_KEY_PREFIX"),
-    OPTION(DURATION, struct target_options, holdoff_us, 0, "store-holdoff", "TIME", "0",
+    OPTION(DURATION, struct store_settings, holdoff_us, 0, "store-holdoff", "TIME", "0",
            "Minimum wait for lost leases to expire after a store failover", .high = CONFIG_HOUR_US),
-    OPTION(ENUM(mode), struct target_options, mode, 0, "redis-mode", "MODE", "single",
+    OPTION(ENUM(mode), struct store_settings, mode, 0, "redis-mode", "MODE", "single",
            "Topology behind each Redis URL", .choices = mode_choices, .variable = "ELECTCTL_REDIS_MODE"),
-    OPTION(TEXT, struct target_options, redis_prefix, 0, "redis-prefix", "TEXT", NULL,
+    OPTION(TEXT, struct store_settings, redis_prefix, 0, "redis-prefix", "TEXT", NULL,
            "Alias for --key-prefix"),
-    OPTION(ENUM(layout), struct target_options, layout, 0, "redis-layout", "LAYOUT", "auto", "Key layout",
+    OPTION(ENUM(layout), struct store_settings, layout, 0, "redis-layout", "LAYOUT", "auto", "Key layout",
            .choices = layout_choices),
-    OPTION(TEXT, struct target_options, server_name, 0, "redis-server-name", "NAME", NULL,
+    OPTION(TEXT, struct store_settings, server_name, 0, "redis-server-name", "NAME", NULL,
            "Name to verify in Redis TLS certificates (default: the URL's host)"),
-    OPTION(BOOL, struct target_options, allow_eviction, 0, "redis-allow-eviction", NULL, NULL,
+    OPTION(BOOL, struct store_settings, allow_eviction, 0, "redis-allow-eviction", NULL, NULL,
            "Accept any eviction policy. Unsafe: an evicted lease allows two leaders"),
-    OPTION_END(struct target_options)};
+    OPTION_END(struct store_settings)};
 
 static enum option_source source_of(const struct invocation *invocation, const char *key)
 {
@@ -62,7 +63,7 @@ static bool uses_alias(const struct invocation *invocation)
 
 static const char *url_name(const struct invocation *invocation, bool alias)
 {
-    if (invocation->uses_agent_variables) {
+    if (invocation->destination == DESTINATION_REPLICA_STORE) {
         return "EA_STORE";
     }
     if (source_of(invocation, alias ? "redis" : "store") == OPTION_VARIABLE) {
@@ -71,15 +72,25 @@ static const char *url_name(const struct invocation *invocation, bool alias)
     return alias ? "--redis" : "--store";
 }
 
+enum option_source settings_store_source(const struct invocation *invocation)
+{
+    return source_of(invocation, uses_alias(invocation) ? "redis" : "store");
+}
+
+const char *settings_store_name(const struct invocation *invocation)
+{
+    return url_name(invocation, uses_alias(invocation));
+}
+
 static enum err conflict(const char *first, const char *second, struct error *error)
 {
     return error_set(error, EA_CONFIG, "%s conflicts with %s; set only one of them", first, second);
 }
 
-enum err target_store(struct election_config *config, const struct invocation *invocation,
-                      struct error *error)
+enum err settings_for_store(struct election_config *config, const struct invocation *invocation,
+                            struct error *error)
 {
-    const struct target_options *options = invocation->options[OPTIONS_STORE].values;
+    const struct store_settings *options = invocation->options[OPTIONS_STORE].values;
     const struct global_options *global = invocation->global;
     election_config_init(config);
     config->project = invocation->n_args > 0 ? invocation->args[0] : "electctl";
@@ -123,77 +134,20 @@ static void warn_about_url(const struct election_config *config)
     }
 }
 
-bool target_has_prefix(const struct invocation *invocation)
+bool settings_has_prefix(const struct invocation *invocation)
 {
     return source_of(invocation, "key-prefix") != OPTION_DEFAULT ||
            source_of(invocation, "redis-prefix") != OPTION_DEFAULT;
 }
 
-bool target_has_host(const struct invocation *invocation)
+enum err settings_for_destination(struct election_config *config, const struct invocation *invocation,
+                                  const char *agent, struct error *error)
 {
-    return option_source(&invocation->options[OPTIONS_GLOBAL], "host") != OPTION_DEFAULT &&
-           strcmp(invocation->global->host, TARGET_NO_HOST) != 0;
-}
-
-/* Health checks run these commands, so they must fail while the agent is down. */
-static bool is_control(const struct command *command)
-{
-    return command->run == command_status || command->run == command_set_status;
-}
-
-/* In earlier releases these commands used the default agent despite a store variable, and scripts rely on that. */
-static bool prefers_default_agent(const struct command *command)
-{
-    return command->run == command_leaders || command->run == command_shards ||
-           command->run == command_resign || command->run == command_watch || is_control(command);
-}
-
-void target_fall_back(struct invocation *invocation, bool (*has_agent)(const struct global_options *global))
-{
-    bool alias = uses_alias(invocation);
-    invocation->is_default_agent_absent =
-        prefers_default_agent(invocation->command) && !is_control(invocation->command) &&
-        option_source(&invocation->options[OPTIONS_GLOBAL], "host") == OPTION_DEFAULT &&
-        source_of(invocation, alias ? "redis" : "store") == OPTION_VARIABLE && !has_agent(invocation->global);
-    if (invocation->is_default_agent_absent) {
-        (void)fprintf(stderr, "electctl: using %s, because no agent is listening at %s\n",
-                      url_name(invocation, alias), invocation->global->host);
+    enum err err = settings_for_store(config, invocation, error);
+    if (invocation->destination == DESTINATION_CONFLICT) {
+        return conflict(settings_store_name(invocation), agent != NULL ? "--agent" : "--host", error);
     }
-}
-
-/* The rank of the agent, for comparison with the source of the store. */
-static enum option_source host_rank(const struct invocation *invocation)
-{
-    enum option_source host = option_source(&invocation->options[OPTIONS_GLOBAL], "host");
-    if (host == OPTION_DEFAULT && prefers_default_agent(invocation->command) &&
-        !invocation->is_default_agent_absent) {
-        return OPTION_VARIABLE;
-    }
-    return target_has_host(invocation) ? host : OPTION_DEFAULT;
-}
-
-bool target_is_store(const struct invocation *invocation)
-{
-    enum option_source store = source_of(invocation, uses_alias(invocation) ? "redis" : "store");
-    return store == OPTION_ARGUMENT || store > host_rank(invocation);
-}
-
-enum err target_select(struct election_config *config, const struct invocation *invocation, const char *agent,
-                       struct error *error)
-{
-    enum err err = target_store(config, invocation, error);
-    enum option_source store = source_of(invocation, uses_alias(invocation) ? "redis" : "store");
-    enum option_source host = agent != NULL ? OPTION_ARGUMENT : host_rank(invocation);
-    if (store == OPTION_ARGUMENT && host == OPTION_ARGUMENT) {
-        return conflict(url_name(invocation, uses_alias(invocation)), agent != NULL ? "--agent" : "--host",
-                        error);
-    }
-    /*
-     * An option overrides an environment variable. If variables specify both a store and an agent, `run` uses
-     * the store and other commands use the agent.
-     */
-    if (store > host ||
-        (store == OPTION_VARIABLE && host == store && invocation->command->run == command_run)) {
+    if (destination_is_store(invocation->destination)) {
         warn_about_url(config);
         return err;
     }
@@ -202,9 +156,9 @@ enum err target_select(struct election_config *config, const struct invocation *
     return EA_OK;
 }
 
-void target_translate(const struct invocation *invocation, char *out, size_t bytes, const char *message)
+void settings_translate(const struct invocation *invocation, char *out, size_t bytes, const char *message)
 {
-    const char *url = url_name(invocation, uses_alias(invocation));
+    const char *url = settings_store_name(invocation);
     const struct name_replacement anywhere[] = {
         {"redis_urls", url},
         {"redis_mode", "--redis-mode"},
@@ -244,9 +198,9 @@ void target_translate(const struct invocation *invocation, char *out, size_t byt
     setting_names_replace(out + n, bytes - n, rest, anywhere);
 }
 
-int target_fail(const struct invocation *invocation, const struct error *error)
+int settings_fail(const struct invocation *invocation, const struct error *error)
 {
     struct error translated = {.code = error->code};
-    target_translate(invocation, translated.text, sizeof translated.text, error->text);
+    settings_translate(invocation, translated.text, sizeof translated.text, error->text);
     return command_fail(&translated);
 }

@@ -5,30 +5,18 @@
 #include "base/mem.h"
 #include "config/store_url.h"
 #include "config/suggest.h"
-#include "electctl/destination/settings.h"
+#include "electctl/destination/destination.h"
 
 #define SHOWN_BYTES 80
 #define TYPOS_MAX   2
 
-/* The variables that select a target in the agent and the client libraries, and one that resembles them. */
+/* The variables that select a destination in the agent and the client libraries, and one that resembles them. */
 static const char *const equivalents[][2] = {
     {"EA_STORE", "ELECTCTL_STORE"},
     {"EA_REDIS_URLS", "ELECTCTL_STORE"},
     {"ELECTION_STORE", "ELECTCTL_STORE"},
     {"ELECTION_ENDPOINTS", "ELECTCTL_HOST"},
 };
-
-static bool uses_default_host(const struct invocation *invocation)
-{
-    return !(invocation->command->store && target_is_store(invocation)) && !target_has_host(invocation) &&
-           option_source(&invocation->options[OPTIONS_COMMAND], "agent") == OPTION_DEFAULT;
-}
-
-static bool needs_target(const struct command *command)
-{
-    return command->run != command_help && command->run != command_completion &&
-           command->run != command_schema && command->run != command_active_zone;
-}
 
 /* Returns the variable of electctl that equals `name` or differs from it by a typo, or NULL. */
 static const char *closest_variable(struct str name)
@@ -63,7 +51,7 @@ static const char *equivalent_variable(struct str name, struct str value)
 }
 
 /*
- * Appends the reason why a variable has no effect, or nothing. If a target is selected, only typos are
+ * Appends the reason why a variable has no effect, or nothing. If a destination is selected, only typos are
  * reported, because other variables can be meant for a calling script or for the command of `run`.
  */
 static void describe(const struct invocation *invocation, struct str name, struct str value, struct buf *out)
@@ -73,35 +61,28 @@ static void describe(const struct invocation *invocation, struct str name, struc
     bool is_store = str_eq(name, STR("ELECTCTL_STORE")) || str_eq(name, STR("ELECTCTL_REDIS"));
     if (closest != NULL && !str_eq(name, str_of(closest))) {
         buf_format(out, "unknown variable; did you mean %s?", closest);
-    } else if (!uses_default_host(invocation)) {
+    } else if (invocation->destination != DESTINATION_DEFAULT_AGENT) {
         return;
     } else if (value.n == 0 && (is_store || str_eq(name, STR("ELECTCTL_HOST")))) {
         buf_format(out, "it is empty");
-    } else if (is_store && invocation->command->store) {
-        buf_format(out,
-                   "to run electctl %s on the store, set ELECTCTL_HOST=" TARGET_NO_HOST " or pass --store",
-                   invocation->command->name);
+    } else if (is_store && command_accepts_store(invocation->command)) {
+        buf_format(
+            out, "to run electctl %s on the store, set ELECTCTL_HOST=" DESTINATION_NO_HOST " or pass --store",
+            invocation->command->name);
     } else if (is_store) {
         buf_format(out, "electctl %s requires an agent; set ELECTCTL_HOST", invocation->command->name);
     } else if (equivalent != NULL) {
         buf_format(out, "to select another destination, set %s",
-                   invocation->command->store ? equivalent : "ELECTCTL_HOST");
+                   command_accepts_store(invocation->command) ? equivalent : "ELECTCTL_HOST");
     } else if (closest == NULL && str_starts(name, STR("ELECTCTL_"))) {
         buf_format(out, "unknown variable; set ELECTCTL_STORE or ELECTCTL_HOST");
     }
 }
 
-enum err variables_check(const struct invocation *invocation, char *const *env, struct error *error)
+void variables_warn(const struct invocation *invocation, char *const *env)
 {
-    bool falls_back = uses_default_host(invocation);
-    if (falls_back && needs_target(invocation->command) &&
-        strcmp(invocation->global->host, TARGET_NO_HOST) == 0) {
-        return error_set(error, EA_CONFIG, "the host is " TARGET_NO_HOST ", but electctl %s requires %s",
-                         invocation->command->name,
-                         invocation->command->store ? "a store or an agent; set ELECTCTL_STORE"
-                                                    : "an agent; pass --host");
-    }
-    for (; needs_target(invocation->command) && env != NULL && *env != NULL; env++) {
+    bool falls_back = invocation->destination == DESTINATION_DEFAULT_AGENT;
+    for (; env != NULL && *env != NULL; env++) {
         struct str name;
         struct str value = str_of(option_split(*env, &name));
         struct buf reason = BUF_EMPTY;
@@ -115,5 +96,4 @@ enum err variables_check(const struct invocation *invocation, char *const *env, 
         }
         buf_fini(&reason);
     }
-    return EA_OK;
 }

@@ -1,15 +1,11 @@
 /*
  * Warns about environment variables that were apparently meant for electctl but have no effect. Without a
- * target, electctl uses the agent on localhost. If each host runs its own agent, every host then runs the job.
+ * destination, electctl uses the agent on localhost. If each host runs its own agent, every host then runs the job.
  * Stateless; called on the main thread.
  */
 #pragma once
 
 #include "electctl/command.h"
 
-/*
- * Prints one warning per variable to standard error. Values are never printed, because they can be secret.
- * Returns EA_CONFIG if the command needs an agent and the host is TARGET_NO_HOST.
- */
-enum err variables_check(const struct invocation *invocation, char *const *env,
-                         struct error *error) EA_MUST_CHECK;
+/* Prints one warning per variable to standard error. Values are never printed, because they can be secret. */
+void variables_warn(const struct invocation *invocation, char *const *env);

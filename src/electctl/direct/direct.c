@@ -44,7 +44,7 @@ static void set_failure(const struct direct *direct, struct ctl_response *respon
                         const char *reason)
 {
     char text[ELECTION_TEXT_BYTES];
-    target_translate(direct->invocation, text, sizeof text, reason);
+    settings_translate(direct->invocation, text, sizeof text, reason);
     response_fini(response);
     response->result = err;
     response->json = output_json_error(err, str_of(text));
@@ -446,7 +446,7 @@ static enum err connect_store(struct direct *direct, bool read_only, struct erro
  */
 static enum err reopen_for_writing(struct direct *direct, enum direct_access access, struct error *error)
 {
-    direct->needs_tables = access != DIRECT_WRITE || (!target_has_prefix(direct->invocation) &&
+    direct->needs_tables = access != DIRECT_WRITE || (!settings_has_prefix(direct->invocation) &&
                                                       postgres_has_other_store(direct->store));
     bool is_up = direct->status.state == STORE_UP;
     direct->must_reopen = direct->needs_tables && !is_up;

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "client/settings.h"
 #include "core/names.h"
+#include "electctl/destination/destination.h"
 #include "electctl/destination/settings.h"
 #include "electctl/direct/direct.h"
 #include "electctl/leaders.h"
@@ -280,30 +281,32 @@ static bool run_checks(struct doctor *doctor, const struct invocation *invocatio
     doctor->healthy = true;
     doctor->is_quorum_complete = true;
     struct election_config config;
-    if (target_store(&config, invocation, error) != EA_OK) {
+    if (settings_for_store(&config, invocation, error) != EA_OK) {
         return false;
     }
     /*
      * Programs that use the store directly need no agent. So with --store, check agents only if --host is
      * also set.
      */
-    if (config.store == NULL || target_has_host(invocation)) {
+    if (config.store == NULL || destination_has_host(invocation)) {
         check_agents(doctor, invocation);
     }
     if (config.store != NULL && examine_store(doctor, &config, error) != EA_OK) {
         return false;
     }
     struct ctl_session session = {.invocation = invocation};
-    if (config.store != NULL && doctor->healthy && !doctor->is_recovering && !target_has_host(invocation) &&
+    if (config.store != NULL && doctor->healthy && !doctor->is_recovering &&
+        !destination_has_host(invocation) &&
         direct_open(&session.direct, invocation, &config, DIRECT_READ_ALL, &(struct error){0}) == EA_OK) {
         check_leaders(doctor, &session);
         direct_close(session.direct);
     }
     /* Scripts rely on this command to fail while the default agent is down. */
-    if (invocation->uses_agent_variables && strcmp(invocation->global->host, TARGET_NO_HOST) != 0) {
+    if (invocation->destination == DESTINATION_REPLICA_STORE &&
+        strcmp(invocation->global->host, DESTINATION_NO_HOST) != 0) {
         doctor_report(doctor, GRADE_WRONG, invocation->global->host,
                       "agent unreachable, so EA_STORE was examined; if the replicas use election-agent exec, "
-                      "pass --host " TARGET_NO_HOST);
+                      "pass --host " DESTINATION_NO_HOST);
     }
     if (config.store != NULL && json_object_size(doctor->store_ids) > 0) {
         compare_store_ids(doctor, invocation, &config);
@@ -329,7 +332,7 @@ int command_doctor(const struct invocation *invocation)
         completed = run_checks(&doctor, invocation, &error);
     }
     if (!completed) {
-        code = target_fail(invocation, &error);
+        code = settings_fail(invocation, &error);
     } else {
         if (invocation->global->output == OUTPUT_JSON) {
             output_json_new(json_pack("{s:b,s:O}", "healthy", doctor.healthy, "findings", doctor.findings));

@@ -54,7 +54,7 @@ static void on_log(void *user, enum election_level level, const char *message,
         at += (size_t)snprintf(line + at, sizeof line - at, "%s%s=%s", i == 0 ? ": " : ", ", fields[i].name,
                                fields[i].value);
     }
-    target_translate(l->run->invocation, text, sizeof text, line);
+    settings_translate(l->run->invocation, text, sizeof text, line);
     /*
      * Show libelection's warnings only with --verbose, because `electctl run` reports their consequences
      * itself. Warnings of split brain and of a disputed lease are always shown.
@@ -137,7 +137,7 @@ int leadership_begin(struct leadership *l, const struct run_state *run)
         }
         return 0;
     }
-    target_translate(run->invocation, text, sizeof text, message);
+    settings_translate(run->invocation, text, sizeof text, message);
     run_log(run, RUN_ALWAYS, "%s", text);
     return err == ELECTION_CONFIG ? OUTCOME_USAGE_ERROR : err_exit(EA_IO);
 }

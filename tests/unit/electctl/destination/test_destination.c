@@ -7,152 +7,180 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "electctl/destination/replica_shell.h"
+#include "electctl/destination/destination.h"
 #include "electctl/destination/settings.h"
 
-#define W(word) ((char[]){word})
-#define STORE   W("ELECTCTL_STORE=redis://db")
+#define WORDS_MAX 6
 
-enum port { UNCHECKED, OPEN, CLOSED };
+#define STORE   " ELECTCTL_STORE=redis://db"
+#define HOST    " ELECTCTL_HOST=agent"
+#define NO_HOST " ELECTCTL_HOST=none"
+#define REPLICA " EA_STORE=redis://own EA_KEY_PREFIX=p"
+
+enum probe { UNCHECKED, AGENT, NO_AGENT };
+
+struct command_line {
+    char *text;
+    char *env[WORDS_MAX + 1];
+    struct invocation invocation;
+};
 
 static bool has_agent(const struct global_options *global)
 {
+    assert_string_equal(global->host, "localhost:8080");
     return mock_type(bool);
 }
 
-static struct invocation parse(char *const *command, char *const *option, char *const *env)
+/* `text` has the command's name, its options and the environment. Variables begin with a capital E. */
+static void parse(struct command_line *line, const char *text)
 {
     struct error error;
-    struct invocation invocation = {
-        .command = command_find(command, &(int){0}),
-        .options = {option_new(options_none), option_new(options_global), option_new(options_store)}};
-    struct option_target *targets[] = {&invocation.options[OPTIONS_GLOBAL],
-                                       &invocation.options[OPTIONS_STORE]};
-    if (option[0] != NULL) {
-        assert_int_equal(option_read(targets, ARRAY_LENGTH(targets), option, &(int){0}, &error), EA_OK);
+    char *args[WORDS_MAX + 1] = {NULL};
+    char *rest = NULL;
+    size_t n_args = 0;
+    size_t n_env = 0;
+    *line = (struct command_line){.text = mem_text(str_of(text))};
+    for (char *word = strtok_r(line->text, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest)) {
+        assert_true(n_args + n_env < WORDS_MAX);
+        *(word[0] == 'E' ? &line->env[n_env++] : &args[n_args++]) = word;
+    }
+    int at = 0;
+    const struct command *command = command_find(args, &at);
+    struct invocation *invocation = &line->invocation;
+    *invocation = (struct invocation){
+        .command = command,
+        .options = {option_new(command->options), option_new(options_global), option_new(options_store)}};
+    struct option_target *targets[] = {&invocation->options[OPTIONS_COMMAND],
+                                       &invocation->options[OPTIONS_GLOBAL],
+                                       &invocation->options[OPTIONS_STORE]};
+    for (; args[at] != NULL; at++) {
+        assert_int_equal(option_read(targets, ARRAY_LENGTH(targets), args, &at, &error), EA_OK);
     }
     for (size_t k = 0; k < OPTIONS_COUNT; k++) {
-        assert_int_equal(option_complete(&invocation.options[k], env, &error), EA_OK);
+        assert_int_equal(option_complete(&invocation->options[k], line->env, &error), EA_OK);
     }
-    invocation.global = invocation.options[OPTIONS_GLOBAL].values;
-    return invocation;
+    invocation->global = invocation->options[OPTIONS_GLOBAL].values;
 }
 
-static void free_options(struct invocation *invocation)
+static void free_line(struct command_line *line)
 {
     for (size_t k = 0; k < OPTIONS_COUNT; k++) {
-        option_free(&invocation->options[k]);
+        option_free(&line->invocation.options[k]);
     }
+    mem_free(line->text);
 }
 
-static void store_is_used_only_without_a_host_and_an_agent(void **state)
+static void the_rule_the_options_and_one_probe_decide_the_destination(void **state)
 {
-    const struct {
-        char *command[3];
-        char *option[2];
-        char *env[3];
-        enum port port;
-        bool is_store;
+    static const struct {
+        const char *text;
+        enum probe probe;
+        enum destination destination;
     } rows[] = {
-        {{W("watch")}, {NULL}, {STORE}, CLOSED, true},
-        {{W("watch")}, {NULL}, {STORE}, OPEN, false},
-        {{W("watch")}, {NULL}, {W("ELECTCTL_REDIS=redis://db")}, CLOSED, true},
-        {{W("watch")}, {NULL}, {NULL}, UNCHECKED, false},
-        {{W("watch")}, {NULL}, {STORE, W("ELECTCTL_HOST=localhost:8080")}, UNCHECKED, false},
-        {{W("watch")}, {NULL}, {STORE, W("ELECTCTL_HOST=none")}, UNCHECKED, true},
-        {{W("watch")}, {W("--host=localhost:8080")}, {STORE}, UNCHECKED, false},
-        {{W("watch")}, {W("--store=redis://db")}, {NULL}, UNCHECKED, true},
-        {{W("elect"), W("leaders")}, {NULL}, {STORE}, CLOSED, true},
-        {{W("elect"), W("shards")}, {NULL}, {STORE}, CLOSED, true},
-        {{W("elect"), W("resign")}, {NULL}, {STORE}, CLOSED, true},
-        {{W("control"), W("status")}, {NULL}, {STORE}, UNCHECKED, false},
-        {{W("control"), W("status")}, {NULL}, {STORE, W("ELECTCTL_HOST=none")}, UNCHECKED, true},
-        {{W("control"), W("set-status")}, {NULL}, {STORE}, UNCHECKED, false},
-        {{W("elect"), W("info")}, {NULL}, {STORE}, UNCHECKED, true},
+        /* nothing is specified */
+        {"watch", UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        {"jobs", UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        {"jobs" NO_HOST, UNCHECKED, DESTINATION_MISSING},
+        {"help" NO_HOST, UNCHECKED, DESTINATION_UNUSED},
+        {"completion" STORE, UNCHECKED, DESTINATION_UNUSED},
+        {"store schema" NO_HOST, UNCHECKED, DESTINATION_UNUSED},
+        {"control active-zone" NO_HOST, UNCHECKED, DESTINATION_UNUSED},
+        /* options */
+        {"watch --store=redis://db", UNCHECKED, DESTINATION_STORE},
+        {"jobs --redis=redis://db" HOST, UNCHECKED, DESTINATION_STORE},
+        {"control status --store=redis://db", UNCHECKED, DESTINATION_STORE},
+        {"jobs --store=redis://db --host=none", UNCHECKED, DESTINATION_STORE},
+        {"jobs --store=redis://db --host=agent", UNCHECKED, DESTINATION_CONFLICT},
+        {"run --store=redis://db --agent=agent", UNCHECKED, DESTINATION_CONFLICT},
+        {"watch --host=localhost:8080" STORE, UNCHECKED, DESTINATION_AGENTS},
+        {"run --host=agent" STORE, UNCHECKED, DESTINATION_AGENTS},
+        {"run --agent=agent" STORE NO_HOST, UNCHECKED, DESTINATION_AGENTS},
+        /* the store variable */
+        {"run" STORE, UNCHECKED, DESTINATION_STORE},
+        {"jobs" STORE, UNCHECKED, DESTINATION_STORE},
+        {"elect info" STORE, UNCHECKED, DESTINATION_STORE},
+        {"watch" STORE, AGENT, DESTINATION_DEFAULT_AGENT},
+        {"watch" STORE, NO_AGENT, DESTINATION_FALLBACK_STORE},
+        {"watch ELECTCTL_REDIS=redis://db", NO_AGENT, DESTINATION_FALLBACK_STORE},
+        {"elect leaders" STORE, NO_AGENT, DESTINATION_FALLBACK_STORE},
+        {"elect shards" STORE, NO_AGENT, DESTINATION_FALLBACK_STORE},
+        {"elect resign" STORE, NO_AGENT, DESTINATION_FALLBACK_STORE},
+        {"control status" STORE, UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        {"control set-status" STORE, UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        {"elect campaign" STORE, UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        /* both variables */
+        {"run" STORE HOST, UNCHECKED, DESTINATION_STORE},
+        {"jobs" STORE HOST, UNCHECKED, DESTINATION_AGENTS},
+        {"watch" STORE " ELECTCTL_HOST=localhost:8080", UNCHECKED, DESTINATION_AGENTS},
+        {"watch" STORE NO_HOST, UNCHECKED, DESTINATION_STORE},
+        {"control status" STORE NO_HOST, UNCHECKED, DESTINATION_STORE},
+        {"elect campaign" STORE NO_HOST, UNCHECKED, DESTINATION_MISSING},
+        /* a replica's shell */
+        {"jobs" REPLICA, AGENT, DESTINATION_DEFAULT_AGENT},
+        {"jobs" REPLICA, NO_AGENT, DESTINATION_REPLICA_STORE},
+        {"watch" REPLICA, NO_AGENT, DESTINATION_REPLICA_STORE},
+        {"jobs --host=none" REPLICA, UNCHECKED, DESTINATION_REPLICA_STORE},
+        {"jobs --host=agent" REPLICA, UNCHECKED, DESTINATION_AGENTS},
+        {"jobs --store=redis://db" REPLICA, UNCHECKED, DESTINATION_STORE},
+        {"watch" REPLICA STORE, AGENT, DESTINATION_DEFAULT_AGENT},
+        {"watch" REPLICA STORE, NO_AGENT, DESTINATION_FALLBACK_STORE},
+        {"jobs ELECTCTL_STORE=" REPLICA, UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        {"jobs ELECTCTL_REDIS=" REPLICA, UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        {"jobs ELECTCTL_HOST=" REPLICA, UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        {"jobs EA_STORE=kubernetes", UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        {"run" REPLICA, UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        {"run" REPLICA NO_HOST, UNCHECKED, DESTINATION_MISSING},
+        {"control status" REPLICA, UNCHECKED, DESTINATION_DEFAULT_AGENT},
+        {"elect campaign" REPLICA, UNCHECKED, DESTINATION_DEFAULT_AGENT},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        struct invocation invocation = parse(rows[i].command, rows[i].option, rows[i].env);
-        if (rows[i].port != UNCHECKED) {
-            will_return(has_agent, rows[i].port == OPEN);
+        struct command_line line;
+        parse(&line, rows[i].text);
+        if (rows[i].probe != UNCHECKED) {
+            will_return(has_agent, rows[i].probe == AGENT);
         }
-        target_fall_back(&invocation, has_agent);
-        assert_int_equal(target_is_store(&invocation), rows[i].is_store);
-        free_options(&invocation);
+        enum destination destination = destination_choose(&line.invocation, line.env, has_agent);
+        free_line(&line);
+        if (destination != rows[i].destination) {
+            fail_msg("%s: expected destination %d, got %d", rows[i].text, (int)rows[i].destination,
+                     (int)destination);
+        }
     }
 }
 
-static void only_run_prefers_the_store_variable_to_the_host_variable(void **state)
+static void the_settings_come_from_the_destination(void **state)
 {
-    char *const env[] = {STORE, W("ELECTCTL_HOST=agent"), NULL};
-    const struct {
-        char *command[2];
-        char *option[2];
-        bool is_store;
+    static const struct {
+        const char *text;
+        const char *store; /* NULL for agents */
+        const char *prefix;
     } rows[] = {
-        {{W("run")}, {NULL}, true},
-        {{W("run")}, {W("--host=agent")}, false},
-        {{W("jobs")}, {NULL}, false},
-        {{W("jobs")}, {W("--store=redis://db")}, true},
+        {"jobs" NO_HOST REPLICA, "redis://own", "p"},
+        {"jobs EA_STORE_URL=redis://own EA_REDIS_PREFIX=r" NO_HOST, "redis://own", "r"},
+        {"jobs ELECTCTL_KEY_PREFIX=q" NO_HOST REPLICA, "redis://own", "q"},
+        {"jobs" STORE REPLICA, "redis://db", "ela"},
+        {"jobs" STORE HOST REPLICA, NULL, "ela"},
+        {"run" STORE HOST, "redis://db", "ela"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct error error;
         struct election_config config;
-        struct invocation invocation = parse(rows[i].command, rows[i].option, env);
-        assert_int_equal(target_select(&config, &invocation, NULL, &error), EA_OK);
-        assert_int_equal(config.store != NULL, rows[i].is_store);
-        free_options(&invocation);
-    }
-}
-
-#define AGENT_STORE W("EA_STORE=redis://own"), W("EA_KEY_PREFIX=p")
-
-static void the_agents_store_is_used_only_without_another_destination(void **state)
-{
-    const struct {
-        char *command[3];
-        char *option[2];
-        char *env[4];
-        enum port port;
-        const char *prefix; /* NULL if the agent's variables are not used */
-    } rows[] = {
-        {{W("jobs")}, {NULL}, {AGENT_STORE}, CLOSED, "p"},
-        {{W("watch")}, {NULL}, {AGENT_STORE}, CLOSED, "p"},
-        {{W("jobs")}, {NULL}, {AGENT_STORE}, OPEN, NULL},
-        {{W("jobs")}, {NULL}, {W("EA_STORE_URL=redis://own"), W("EA_REDIS_PREFIX=r")}, CLOSED, "r"},
-        {{W("jobs")}, {NULL}, {AGENT_STORE, W("ELECTCTL_KEY_PREFIX=q")}, CLOSED, "q"},
-        {{W("jobs")}, {W("--host=none")}, {AGENT_STORE}, UNCHECKED, "p"},
-        {{W("jobs")}, {W("--host=agent")}, {AGENT_STORE}, UNCHECKED, NULL},
-        {{W("jobs")}, {W("--store=redis://db")}, {AGENT_STORE}, UNCHECKED, NULL},
-        {{W("watch")}, {NULL}, {AGENT_STORE, STORE}, UNCHECKED, NULL},
-        {{W("jobs")}, {NULL}, {AGENT_STORE, W("ELECTCTL_REDIS=")}, UNCHECKED, NULL},
-        {{W("jobs")}, {NULL}, {AGENT_STORE, W("ELECTCTL_HOST=")}, UNCHECKED, NULL},
-        {{W("jobs")}, {NULL}, {W("EA_STORE=kubernetes")}, UNCHECKED, NULL},
-        {{W("jobs")}, {NULL}, {NULL}, UNCHECKED, NULL},
-        {{W("run")}, {NULL}, {AGENT_STORE}, UNCHECKED, NULL},
-        {{W("control"), W("status")}, {NULL}, {AGENT_STORE}, UNCHECKED, NULL},
-        {{W("elect"), W("campaign")}, {NULL}, {AGENT_STORE}, UNCHECKED, NULL},
-    };
-    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        struct error error;
-        struct election_config config;
-        struct invocation invocation = parse(rows[i].command, rows[i].option, rows[i].env);
-        if (rows[i].port != UNCHECKED) {
-            will_return(has_agent, rows[i].port == OPEN);
-        }
-        assert_int_equal(replica_shell_apply(&invocation, rows[i].env, has_agent, &error), EA_OK);
-        assert_int_equal(target_select(&config, &invocation, NULL, &error), EA_OK);
-        assert_int_equal(str_eq(str_of(config.store), STR("redis://own")), rows[i].prefix != NULL);
-        assert_string_equal(config.redis_prefix, rows[i].prefix != NULL ? rows[i].prefix : "ela");
-        free_options(&invocation);
+        struct command_line line;
+        parse(&line, rows[i].text);
+        assert_int_equal(destination_resolve(&line.invocation, line.env, has_agent, &error), EA_OK);
+        assert_int_equal(settings_for_destination(&config, &line.invocation, NULL, &error), EA_OK);
+        assert_true(str_eq(str_of(config.store), str_of(rows[i].store)));
+        assert_int_equal(config.agent != NULL, rows[i].store == NULL);
+        assert_string_equal(config.redis_prefix, rows[i].prefix);
+        free_line(&line);
     }
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_agents_store_is_used_only_without_another_destination),
-        cmocka_unit_test(store_is_used_only_without_a_host_and_an_agent),
-        cmocka_unit_test(only_run_prefers_the_store_variable_to_the_host_variable),
+        cmocka_unit_test(the_rule_the_options_and_one_probe_decide_the_destination),
+        cmocka_unit_test(the_settings_come_from_the_destination),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
