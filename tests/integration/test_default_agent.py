@@ -23,7 +23,7 @@ fcntl.ioctl(socket.socket(), SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP)
 response, electctl, *commands = sys.argv[1:]
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        self.wfile.write(response.encode())
+        self.wfile.write(response.split("|")[0 if self.path == "/status" else -1].encode())
 if response:
     threading.Thread(target=http.server.HTTPServer(("127.0.0.1", 8080), Handler).serve_forever, daemon=True).start()
 for command in commands:
@@ -38,7 +38,9 @@ def http_response(status: int, body: str) -> str:
 
 
 def expect_destination(commands: tuple[str, ...], response: str, notice: str, error: str) -> None:
-    """Both the bearer token and the URL are invalid, so the error identifies the destination. Without a response, the port is closed."""
+    """Both the bearer token and the URL are invalid, so the error identifies the destination. Without a response, the port is closed.
+
+    A response of the form `A|B` is A for /status, and B for other paths."""
     if subprocess.run([*NAMESPACE, "true"], capture_output=True, timeout=60).returncode != 0:
         pytest.skip("cannot create a network namespace")
     done = subprocess.run([*NAMESPACE, sys.executable, "-c", RUN_COMMANDS, response, BUILD / "electctl", *commands],
@@ -67,6 +69,12 @@ def test_elect_and_watch_prefer_an_agent_to_the_store_variable(agents: Callable[
         agent.spawn().wait_for(agent.is_listening, "the agent to listen")
         status, _, body = agent.http("GET", "/status")
         expect_destination(COMMANDS, http_response(status, body), *USES_AGENT)
+
+
+@pytest.mark.parametrize("status_page", [http_response(404, '{"code": "NOT_FOUND"}'), http_response(200, "<html>")], ids=["missing", "application"])
+def test_an_agent_behind_a_proxy_that_forwards_only_elections_remains_the_destination(agent: Agent, status_page: str) -> None:
+    status, _, body = agent.http("GET", "/elections/default?page_size=1")
+    expect_destination(COMMANDS, f"{status_page}|{http_response(status, body)}", *USES_AGENT)
 
 
 IN_A_REPLICA = """

@@ -61,10 +61,12 @@ enum destination destination_choose(const struct invocation *invocation, char *c
         if (is_host_none(invocation) || rule == RULE_STORE_FIRST || rule == RULE_STORE_OVER_HOST) {
             return DESTINATION_STORE;
         }
-        return rule == RULE_PROBE_FIRST && !has_agent(invocation->global) ? DESTINATION_FALLBACK_STORE
-                                                                          : DESTINATION_DEFAULT_AGENT;
+        return rule == RULE_PROBE_FIRST && !has_agent(invocation->global, PROBE_STATUS_AND_ELECTIONS)
+                   ? DESTINATION_FALLBACK_STORE
+                   : DESTINATION_DEFAULT_AGENT;
     }
-    if (may_use_replica_store(rule, env) && (is_host_none(invocation) || !has_agent(invocation->global))) {
+    if (may_use_replica_store(rule, env) &&
+        (is_host_none(invocation) || !has_agent(invocation->global, PROBE_STATUS))) {
         return DESTINATION_REPLICA_STORE;
     }
     return is_host_none(invocation) ? DESTINATION_MISSING : DESTINATION_DEFAULT_AGENT;

@@ -25,7 +25,7 @@ struct command_line {
     struct invocation invocation;
 };
 
-static bool has_agent(const struct global_options *global)
+static bool has_agent(const struct global_options *global, enum probe_depth depth)
 {
     assert_string_equal(global->host, "localhost:8080");
     return mock_type(bool);
