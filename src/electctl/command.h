@@ -44,7 +44,7 @@ enum destination_rule {
     RULE_AGENT_ONLY,     /* cannot use a store */
     /* Prefers the default agent even while it is down, because health checks must then fail. */
     RULE_AGENT_FIRST,
-    /* Prefers the default agent if it responds. Earlier releases always used it, and scripts rely on that. */
+    /* Prefers the default agent if it responds. These commands have never ignored a running agent, and scripts rely on that. */
     RULE_PROBE_FIRST,
     RULE_STORE_FIRST,    /* prefers the store to the default agent */
     RULE_STORE_OVER_HOST /* prefers the store even to ELECTCTL_HOST */

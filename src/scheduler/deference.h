@@ -2,7 +2,7 @@
  * A former leader does not preempt the candidate that it made way for, even if its own priority is better.
  * Otherwise it would undo a step-down or a handover.
  *
- *   NONE            -> TO_NEXT_LEADER   It steps down, or assumes a handover.
+ *   any state       -> TO_NEXT_LEADER   It steps down, or assumes a handover.
  *   TO_NEXT_LEADER  -> TO_SUCCESSOR     It reads a lease, other than an interim leader's.
  *   TO_SUCCESSOR    -> NONE             It sees a vacancy, or another leader.
  *   any state       -> NONE             It leads again, or its assumption is retracted.

@@ -12,6 +12,7 @@ from harness import certificates
 from harness.agent import Agent
 from harness.callers import Callers
 from harness.program import BUILD
+from harness.rest_calls import campaign
 
 NAMESPACE = ("unshare", "--map-root-user", "--net")
 COMMANDS = ("elect leaders", "elect shards", "elect shards orders", "elect resign job a", "watch")
@@ -20,30 +21,30 @@ RUN_COMMANDS = """
 import fcntl, http.server, socket, struct, subprocess, sys, threading
 SIOCSIFFLAGS, IFF_UP = 0x8914, 1
 fcntl.ioctl(socket.socket(), SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
-response, electctl, *commands = sys.argv[1:]
+response, path, electctl, *commands = sys.argv[1:]
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        self.wfile.write(response.split("|")[0 if self.path == "/status" else -1].encode())
+        self.wfile.write(response.encode() if self.path.startswith(path) else b"")
 if response:
     threading.Thread(target=http.server.HTTPServer(("127.0.0.1", 8080), Handler).serve_forever, daemon=True).start()
 for command in commands:
     subprocess.run([electctl, *command.split()], timeout=60)
 """
 USES_AGENT = ("set ELECTCTL_HOST=none", "invalid bearer token")
-USES_STORE = ("using ELECTCTL_STORE, because no agent is listening at localhost:8080", "electctl: ELECTCTL_STORE")
+USES_STORE = ("using ELECTCTL_STORE, because no agent responds at localhost:8080", "electctl: ELECTCTL_STORE")
 
 
 def http_response(status: int, body: str) -> str:
     return f"HTTP/1.1 {status} X\r\ncontent-length: {len(body)}\r\n\r\n{body}"
 
 
-def expect_destination(commands: tuple[str, ...], response: str, notice: str, error: str) -> None:
+def expect_destination(commands: tuple[str, ...], response: str, notice: str, error: str, path: str = "/") -> None:
     """Both the bearer token and the URL are invalid, so the error identifies the destination. Without a response, the port is closed.
 
-    A response of the form `A|B` is A for /status, and B for other paths."""
+    A request whose path does not begin with `path` gets no response."""
     if subprocess.run([*NAMESPACE, "true"], capture_output=True, timeout=60).returncode != 0:
         pytest.skip("cannot create a network namespace")
-    done = subprocess.run([*NAMESPACE, sys.executable, "-c", RUN_COMMANDS, response, BUILD / "electctl", *commands],
+    done = subprocess.run([*NAMESPACE, sys.executable, "-c", RUN_COMMANDS, response, path, BUILD / "electctl", *commands],
                           env={**os.environ, "ELECTCTL_BEARER": "a b", "ELECTCTL_STORE": "unknown://db"},
                           capture_output=True, text=True, timeout=240)
     lines = done.stderr.splitlines()
@@ -55,8 +56,9 @@ def test_control_does_not_use_the_store_variable_if_the_default_port_is_closed()
     expect_destination(CONTROL_COMMANDS, "", *USES_AGENT)
 
 
-@pytest.mark.parametrize("response", ["", http_response(200, "<html>"), http_response(401, '{"message": "log in"}'), "-ERR unknown command\r\n"],
-                         ids=["closed", "page", "login", "not-http"])
+@pytest.mark.parametrize("response", ["", http_response(200, "<html>"), http_response(401, '{"message": "log in"}'), "-ERR unknown command\r\n",
+                                      http_response(404, '{"code": "NOT_FOUND"}')],
+                         ids=["closed", "page", "login", "not-http", "missing"])
 def test_elect_and_watch_use_the_store_variable_if_no_agent_responds(response):
     expect_destination(COMMANDS, response, *USES_STORE)
 
@@ -71,10 +73,14 @@ def test_elect_and_watch_prefer_an_agent_to_the_store_variable(agents: Callable[
         expect_destination(COMMANDS, http_response(status, body), *USES_AGENT)
 
 
-@pytest.mark.parametrize("status_page", [http_response(404, '{"code": "NOT_FOUND"}'), http_response(200, "<html>")], ids=["missing", "application"])
-def test_an_agent_behind_a_proxy_that_forwards_only_elections_remains_the_destination(agent: Agent, status_page: str) -> None:
-    status, _, body = agent.http("GET", "/elections/default?page_size=1")
-    expect_destination(COMMANDS, f"{status_page}|{http_response(status, body)}", *USES_AGENT)
+def test_an_agent_behind_a_proxy_that_forwards_only_the_commands_path_remains_the_destination(agent: Agent) -> None:
+    campaign(agent, "job", "a", 60000)
+    for path, commands in (("/elections/default", ("elect leaders", "elect shards", "elect shards orders", "watch")),
+                           ("/elections/batch", ("elect leaders batch", "-k batch elect leaders")),
+                           ("/election/default/job", ("elect resign job a", "watch job")),
+                           ("/election/batch/vacant", ("-k batch watch vacant",))):
+        status, _, body = agent.http("GET", path)
+        expect_destination(commands, http_response(status, body), *USES_AGENT, path)
 
 
 IN_A_REPLICA = """

@@ -61,12 +61,13 @@ enum destination destination_choose(const struct invocation *invocation, char *c
         if (is_host_none(invocation) || rule == RULE_STORE_FIRST || rule == RULE_STORE_OVER_HOST) {
             return DESTINATION_STORE;
         }
-        return rule == RULE_PROBE_FIRST && !has_agent(invocation->global, PROBE_STATUS_AND_ELECTIONS)
+        return rule == RULE_PROBE_FIRST && !has_agent(invocation, PROBE_SUBJECT_AND_STATUS)
                    ? DESTINATION_FALLBACK_STORE
                    : DESTINATION_DEFAULT_AGENT;
     }
+    /* Not every command has a subject, and a replica's port normally belongs to the application. */
     if (may_use_replica_store(rule, env) &&
-        (is_host_none(invocation) || !has_agent(invocation->global, PROBE_STATUS))) {
+        (is_host_none(invocation) || !has_agent(invocation, PROBE_STATUS))) {
         return DESTINATION_REPLICA_STORE;
     }
     return is_host_none(invocation) ? DESTINATION_MISSING : DESTINATION_DEFAULT_AGENT;
@@ -87,7 +88,7 @@ enum err destination_resolve(struct invocation *invocation, char *const *env, de
                              ? "a store or an agent; set ELECTCTL_STORE"
                              : "an agent; pass --host");
     case DESTINATION_FALLBACK_STORE:
-        (void)fprintf(stderr, "electctl: using %s, because no agent is listening at %s\n",
+        (void)fprintf(stderr, "electctl: using %s, because no agent responds at %s\n",
                       settings_store_name(invocation), invocation->global->host);
         break;
     case DESTINATION_REPLICA_STORE:

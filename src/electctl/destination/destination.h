@@ -6,7 +6,7 @@
 #define DESTINATION_NO_HOST "none"
 
 /* probe_finds_agent(), or a test's replacement. */
-typedef bool destination_probe(const struct global_options *global, enum probe_depth depth);
+typedef bool destination_probe(const struct invocation *invocation, enum probe_depth depth);
 
 /* Calls `has_agent` at most once, and only if the result depends on it. Has no other effect. */
 enum destination destination_choose(const struct invocation *invocation, char *const *env,

@@ -5,9 +5,12 @@
 
 enum probe_depth {
     PROBE_STATUS,
-    /* Also tries the list of elections, because the first release and some proxies do not serve /status. */
-    PROBE_STATUS_AND_ELECTIONS,
+    /*
+     * First reads the election or kind that the command names, because the first release and some proxies do not
+     * serve /status.
+     */
+    PROBE_SUBJECT_AND_STATUS,
 };
 
-/* Whether an agent, and not another program, responds at global->host. An agent's rejection counts as a response. */
-bool probe_finds_agent(const struct global_options *global, enum probe_depth depth);
+/* Whether an agent, and not another program, responds at the host. An agent's rejection counts as a response. */
+bool probe_finds_agent(const struct invocation *invocation, enum probe_depth depth);

@@ -25,9 +25,11 @@ struct command_line {
     struct invocation invocation;
 };
 
-static bool has_agent(const struct global_options *global, enum probe_depth depth)
+static bool has_agent(const struct invocation *invocation, enum probe_depth depth)
 {
-    assert_string_equal(global->host, "localhost:8080");
+    bool has_store_variable = settings_store_source(invocation) == OPTION_VARIABLE;
+    assert_string_equal(invocation->global->host, "localhost:8080");
+    assert_int_equal(depth, has_store_variable ? PROBE_SUBJECT_AND_STATUS : PROBE_STATUS);
     return mock_type(bool);
 }
 
