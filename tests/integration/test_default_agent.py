@@ -25,6 +25,8 @@ response, path, electctl, *commands = sys.argv[1:]
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.wfile.write(response.encode() if self.path.startswith(path) else b"")
+        if path == "/status" and self.path != path:
+            print("a request that counts against rate limits:", self.path, flush=True)
 if response:
     threading.Thread(target=http.server.HTTPServer(("127.0.0.1", 8080), Handler).serve_forever, daemon=True).start()
 for command in commands:
@@ -70,7 +72,7 @@ def test_elect_and_watch_prefer_an_agent_to_the_store_variable(agents: Callable[
                   agents("tls", TLS_CERT=pki / "server.crt", TLS_KEY=pki / "server.key")):
         agent.spawn().wait_for(agent.is_listening, "the agent to listen")
         status, _, body = agent.http("GET", "/status")
-        expect_destination(COMMANDS, http_response(status, body), *USES_AGENT)
+        expect_destination(COMMANDS, http_response(status, body), *USES_AGENT, "/status")
 
 
 def test_an_agent_behind_a_proxy_that_forwards_only_the_commands_path_remains_the_destination(agent: Agent) -> None:

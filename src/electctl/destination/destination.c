@@ -61,7 +61,7 @@ enum destination destination_choose(const struct invocation *invocation, char *c
         if (is_host_none(invocation) || rule == RULE_STORE_FIRST || rule == RULE_STORE_OVER_HOST) {
             return DESTINATION_STORE;
         }
-        return rule == RULE_PROBE_FIRST && !has_agent(invocation, PROBE_SUBJECT_AND_STATUS)
+        return rule == RULE_PROBE_FIRST && !has_agent(invocation, PROBE_STATUS_AND_SUBJECT)
                    ? DESTINATION_FALLBACK_STORE
                    : DESTINATION_DEFAULT_AGENT;
     }

@@ -55,8 +55,8 @@ bool probe_finds_agent(const struct invocation *invocation, enum probe_depth dep
         request_open(&agent, &(struct global_options){0}, host, PROBE_TIMEOUT_MS, &error) != EA_OK) {
         return true; /* The command fails in the same way, and reports it. */
     }
-    bool is_agent = (depth == PROBE_SUBJECT_AND_STATUS && serves_subject(&agent, invocation, &response)) ||
-                    serves_status(&agent, &response);
+    bool is_agent = serves_status(&agent, &response) ||
+                    (depth == PROBE_STATUS_AND_SUBJECT && serves_subject(&agent, invocation, &response));
     response_fini(&response);
     request_close(&agent);
     return is_agent;

@@ -6,10 +6,10 @@
 enum probe_depth {
     PROBE_STATUS,
     /*
-     * First reads the election or kind that the command names, because the first release and some proxies do not
-     * serve /status.
+     * Then reads the election or kind that the command names, because the first release and some proxies do not
+     * serve /status. That comes second, because only /status is exempt from rate limits and roles.
      */
-    PROBE_SUBJECT_AND_STATUS,
+    PROBE_STATUS_AND_SUBJECT,
 };
 
 /* Whether an agent, and not another program, responds at the host. An agent's rejection counts as a response. */

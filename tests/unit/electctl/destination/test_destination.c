@@ -29,7 +29,7 @@ static bool has_agent(const struct invocation *invocation, enum probe_depth dept
 {
     bool has_store_variable = settings_store_source(invocation) == OPTION_VARIABLE;
     assert_string_equal(invocation->global->host, "localhost:8080");
-    assert_int_equal(depth, has_store_variable ? PROBE_SUBJECT_AND_STATUS : PROBE_STATUS);
+    assert_int_equal(depth, has_store_variable ? PROBE_STATUS_AND_SUBJECT : PROBE_STATUS);
     return mock_type(bool);
 }
 
