@@ -89,7 +89,9 @@ def test_our_pods_may_run_where_pods_are_restricted(cluster, objects):
     cluster.put({"kind": "Namespace", "metadata": {"name": "restricted", "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
     for workload in (o for o in SETS[objects]() if o["kind"] in ("Deployment", "StatefulSet")):
         template = workload["spec"]["template"]
-        made = {"metadata": {**template["metadata"], "name": "x"}, "spec": template["spec"]}
+        # The StatefulSet controller adds a volume for each claim template.
+        claims = [{"name": claim["metadata"]["name"], "persistentVolumeClaim": {"claimName": "x"}} for claim in workload["spec"].get("volumeClaimTemplates", [])]
+        made = {"metadata": {**template["metadata"], "name": "x"}, "spec": {**template["spec"], "volumes": [*template["spec"].get("volumes", []), *claims]}}
         status, said = cluster.ask("POST", cluster.path("Pod", "restricted") + "?dryRun=All", made)
         assert status == 201, said
 
