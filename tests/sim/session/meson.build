@@ -38,6 +38,6 @@ ssim_exe = executable(
 )
 test('sim-session', ssim_exe, args: ['--seeds', sanitized ? '20' : '100'], suite: 'sim', timeout: 300)
 if not sanitized
-  test('sim-session-mutations', ssim_exe, args: ['--mutations', '--seeds', '500'], suite: 'long', timeout: 300)
+  test('sim-session-mutations', ssim_exe, args: ['--mutations', '--seeds', '2000'], suite: 'long', timeout: 300)
   test('sim-session-long', ssim_exe, args: ['--from', '10000', '--seeds', '2500'], suite: 'long', timeout: 900)
 endif
