@@ -5,7 +5,7 @@ import re
 import pytest
 
 from harness.electctl import Electctl
-from harness.previous import RELEASE_0_7, released
+from harness.previous import RELEASE_0_7, RELEASE_0_8, released
 from harness.redis_setup import is_in_quorum, lead_everywhere, on, servers  # noqa: F401
 from harness.rest_calls import campaign, extend, resign, says
 from harness.transcript import Shell, installed_environment, sections
@@ -113,11 +113,12 @@ def test_no_candidate_can_take_the_name_of_a_disputed_lease(agent, nodes):
 
 
 @pytest.mark.thorough
-def test_the_previous_release_obeys_a_disputed_lease(clock, agents, agent, nodes):
+@pytest.mark.parametrize("release", [RELEASE_0_7, RELEASE_0_8])
+def test_an_earlier_release_obeys_a_disputed_lease(clock, agents, agent, nodes, release):
     dispute(clock, agent, nodes, "job")
     agent.stop()
     old = agents("old", **on(nodes, **SETTINGS))
-    old.program = released("election-agent", RELEASE_0_7)
+    old.program = released("election-agent", release)
     old.start()
     restart(*nodes)
     wait_for_leader(clock, old, "other")
