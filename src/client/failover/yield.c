@@ -7,9 +7,10 @@
 #include "client/failover/internal.h"
 #include "core/names.h"
 
-/* The same limits as in the other libraries ("Failing work" in clients/DESIGN.md). */
+/* The same two limits as in the other libraries ("Failing work" in clients/DESIGN.md). */
 #define YIELD_MIN_TERMS 10
 #define YIELD_MAX_TERMS 100
+/* Caps the time to recover. The other libraries instead ignore the duration of a longer failed call. */
 #define RECOVERY_MAX_MS INT64_C(300000)
 
 static int64_t shorter(int64_t a, int64_t b)
