@@ -19,7 +19,7 @@ type Status struct {
 	// LastErrorTime is when LastError occurred.
 	LastErrorTime time.Time
 	// ConsecutiveFailures is how many calls of the supervised work have failed in a row.
-	// It is 0 once the work runs again.
+	// It returns to 0 when the work has recovered, which takes at least a term.
 	ConsecutiveFailures int
 }
 

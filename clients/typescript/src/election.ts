@@ -23,7 +23,8 @@ export interface Status {
   lastError?: Error
   lastErrorTime?: Date
   /**
-   * How many calls of the supervised work have failed in a row. 0 once it works again.
+   * How many calls of the supervised work have failed in a row.
+   * It returns to 0 when the work has recovered, which takes at least a term.
    * `status()` always sets it. It is optional so that code that constructs a status can omit it.
    */
   consecutiveFailures?: number
