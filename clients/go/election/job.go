@@ -41,8 +41,12 @@ func (j *job) check(ctx context.Context) {
 	// ErrConfig means that the agent rejects the job's name or options.
 	if errors.Is(err, errNotARecord) || errors.Is(err, errSharedName) || errors.Is(err, ErrConfig) {
 		j.health.recordError(err)
-		if j.reported != err.Error() {
-			j.reported = err.Error()
+		problem := err.Error()
+		if errors.Is(err, ErrConfig) {
+			problem = "rejected" // the message differs for each agent
+		}
+		if j.reported != problem {
+			j.reported = problem
 			j.opts.Logger.Error("job cannot run", "error", err)
 		}
 	} else if err != nil && j.owner.closed.Err() == nil {

@@ -162,7 +162,8 @@ export class Job {
     }
     this.monitor.record(error)
     const cause = messageOf(error)
-    if (this.#reported !== cause) this.config.log('error', 'job cannot run', { error: cause })
-    this.#reported = cause
+    const problem = isRejected ? 'rejected' : cause // the message differs for each agent
+    if (this.#reported !== problem) this.config.log('error', 'job cannot run', { error: cause })
+    this.#reported = problem
   }
 }
