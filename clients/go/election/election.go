@@ -21,6 +21,7 @@ import (
 	"fmt"
 	"sync"
 	"time"
+	"unicode/utf8"
 )
 
 const (
@@ -82,6 +83,9 @@ func newElection(name string, opts Options) (*Election, error) {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	client.hint = hint
+	if !opts.isLocal() && !utf8.ValidString(opts.Metadata) {
+		opts.Logger.Warn("metadata is not valid UTF-8; storing U+FFFD for each invalid byte")
+	}
 	e := &Election{opts: opts, client: client, lookups: client.withPool(&pool{users: 1})}
 	e.health.work = newWorkFailures(&e.opts, false)
 	e.closed, e.markClosed = context.WithCancel(context.Background())

@@ -6,7 +6,7 @@ import java.util.regex.Pattern;
 
 /**
  * Warns on local:// about values that every agent rejects, whatever its settings. An exception
- * would break programs that only ever run on local://.
+ * would break programs that only ever run on local://. With agents, warns about altered text.
  */
 record Limits(Config config) {
   private static final int MAX_NAME_BYTES = 253;
@@ -22,6 +22,7 @@ record Limits(Config config) {
   /** Checks the options of an election or of a group of shards. */
   void check(String kind, String election, boolean sharded) {
     if (!config.local) {
+      warnIfAltered("metadata", (String) config.campaignFields.get("metadata"));
       return;
     }
     if (!kind.matches("[A-Za-z0-9._-]{1,63}")) {
@@ -48,6 +49,16 @@ record Limits(Config config) {
       warn(option + ": must be valid Unicode without NUL");
     }
     return !invalid;
+  }
+
+  /** Returns whether it has warned. The JDK replaces invalid text before an agent can reject it. */
+  boolean warnIfAltered(String option, String text) {
+    boolean altered = !config.local && !UTF_8.newEncoder().canEncode(text);
+    if (altered) {
+      String problem = " is not valid Unicode; storing \"?\" for each unpaired surrogate";
+      config.log(System.Logger.Level.WARNING, option + problem);
+    }
+    return altered;
   }
 
   private void checkName(String option, String name, int limit) {
