@@ -23,8 +23,15 @@ static bool may_have_followers(const struct lease_election *election,
                                const struct kube_application *application)
 {
     const char *holder = election->lease.holder;
-    return election->known || (holder[0] != '\0' && strcmp(holder, election->settings.candidate) != 0 &&
-                               !application->runs_to_completion && application->restarts == 0);
+    if (application->runs_to_completion || application->restarts > 0) {
+        /*
+         * If the Lease was last renewed before this sidecar started, it has expired earlier for every older
+         * follower. That follower would have taken it, unless writes are failing.
+         */
+        bool was_stale = election->lease.duration_us > 0 && !election->saw_renewal;
+        return election->known && (!was_stale || election->failed_writes > 0);
+    }
+    return election->known || (holder[0] != '\0' && strcmp(holder, election->settings.candidate) != 0);
 }
 
 bool deferral_delays_campaign(struct deferral *deferral, const struct lease_election *election,

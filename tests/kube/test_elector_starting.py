@@ -10,16 +10,16 @@ GIVES_UP = "campaigning before the application has started"
 STATES = {"running": {"running": {}}, "starting": {"waiting": {"reason": "PodInitializing"}}, "failing": {"waiting": {"reason": "CrashLoopBackOff"}}}
 
 
-def set_state(kube, name, state):
+def set_state(kube, name, state, restarts=0):
     kube.put({**pod(name, initContainers=[{"name": "elector", "image": "elector", "restartPolicy": "Always"}]), "status": {
-        "phase": "Running", "initContainerStatuses": [{"name": "elector", "state": {"running": {}}}],
+        "phase": "Running", "initContainerStatuses": [{"name": "elector", "restartCount": restarts, "state": {"running": {}}}],
         "containerStatuses": [{"name": "app", "state": STATES[state]}]}})
 
 
 @pytest.fixture
 def sidecar(kube, electors, clock):
-    def start(name, state, **flags):
-        set_state(kube, name, state)
+    def start(name, state, restarts=0, **flags):
+        set_state(kube, name, state, restarts)
         return electors(kube, name, with_pod=False, lease_duration="600s" if flags.get("strategy") == "renew" else None, **flags)
     return start
 
@@ -56,6 +56,22 @@ def test_an_only_pod_leads_after_the_wait_or_when_its_application_starts(kube, s
         set_state(kube, "new", "running")
     clock.wait_for(lambda: "this pod is the leader" in new.output, "the pod to lead", step=1)
     assert (GIVES_UP in new.output) != starts
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("restarts, winner", [(0, "running"), (1, "new")])
+def test_only_a_restarted_sidecar_takes_the_lease_of_a_lost_node_when_it_expires(kube, sidecar, clock, restarts, winner):
+    first = sidecar("first", "running", strategy="renew")
+    wait_for(first.leads, "the first leader")
+    first.kill()
+    kube.remove("Pod", "first")
+    for name, state in ("new", "starting"), ("running", "running"):
+        follower = sidecar(name, state, restarts, strategy="renew")
+        wait_for(lambda: follower.leader == "first", "the pod to follow")
+        clock.advance(5, step=1)
+    clock.advance(560, step=10)
+    clock.wait_for(lambda: holder(kube) != "first", "a successor", step=0.5)
+    assert holder(kube) == winner
 
 
 @pytest.mark.thorough

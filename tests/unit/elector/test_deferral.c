@@ -50,6 +50,39 @@ static void only_a_starting_pod_that_may_have_followers_waits(void **state)
     }
 }
 
+static void a_job_or_restarted_pod_does_not_wait_for_a_lease_that_was_never_renewed(void **state)
+{
+    static const struct {
+        int restarts;
+        unsigned failed_writes;
+        bool is_job, is_renewed, waits;
+    } rows[] = {
+        {.waits = true},
+        {.restarts = 1, .waits = false},
+        {.is_job = true, .waits = false},
+        {.restarts = 1, .is_renewed = true, .waits = true},
+        {.is_job = true, .is_renewed = true, .waits = true},
+        {.restarts = 1, .failed_writes = 1, .waits = true},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct scene s;
+        struct deferral deferral = {.has_begun = false};
+        struct kube_pod_call call = starting;
+        call.application.restarts = rows[i].restarts;
+        call.application.runs_to_completion = rows[i].is_job;
+        scene_init(&s, LEASE_ELECTION_RENEW);
+        follow(&s);
+        struct lease_snapshot last = lease("l1", rows[i].is_renewed ? "11" : "10", "other");
+        see(&s, last);
+        pass(&s, 16 * SECOND);
+        see(&s, last);
+        s.election.failed_writes = rows[i].failed_writes;
+        if (deferral_delays_campaign(&deferral, &s.election, &call, s.now) != rows[i].waits) {
+            fail_msg("row %zu", i);
+        }
+    }
+}
+
 static bool waits_after(struct scene *s, struct deferral *deferral, int64_t us,
                         const struct kube_pod_call *call)
 {
@@ -101,6 +134,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_starting_pod_that_may_have_followers_waits),
+        cmocka_unit_test(a_job_or_restarted_pod_does_not_wait_for_a_lease_that_was_never_renewed),
         cmocka_unit_test(the_wait_ends_after_15_s_or_when_the_application_starts),
         cmocka_unit_test(each_vacancy_has_its_own_wait),
         cmocka_unit_test(an_owner_does_not_wait_for_its_own_lease),
