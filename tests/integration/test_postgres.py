@@ -109,6 +109,20 @@ def test_observers_converge_after_a_burst_of_changes(pair):
 
 
 @pytest.mark.thorough
+def test_a_stream_skips_no_leader_before_it_sends_lagged(pair):
+    one, two = pair
+    with Events(two, "/elections/default/events") as observer:
+        observer.wait("complete")
+        two.pause()
+        for i in range(10):
+            assert campaign(one, "job", f"c{i}", LONG)[1]["elected"] and resign(one, "job", f"c{i}")[0] == 200
+        two.go_on()
+        wait_for(lambda: "lagged" in observer.words(), "the event lagged")
+        elected = [word for word in observer.words()[:observer.words().index("lagged")] if word.startswith("elected")]
+        assert elected == [f"elected job c{i}" for i in range(len(elected))]
+
+
+@pytest.mark.thorough
 def test_text_is_never_sql_in_any_encoding(postgres, on, prefix):
     postgres.sql(f"CREATE DATABASE {prefix} OWNER app ENCODING 'LATIN1' TEMPLATE template0;"
                  f"ALTER DATABASE {prefix} SET standard_conforming_strings = off;")
@@ -231,7 +245,7 @@ def test_locked_or_damaged_row_affects_only_its_election(postgres, on, prefix):
     for name in ("locked", "damaged", "other"):
         assert campaign(agent, name, "a", LONG)[1]["elected"]
     postgres.sql(f"UPDATE {prefix}_records SET value = '{{', version = pg_current_xact_id() WHERE key LIKE '%/damaged'")
-    assert "row is damaged" in campaign(agent, "damaged", "b")[1]["message"]
+    assert "row is damaged; wait for one term, then delete it" in campaign(agent, "damaged", "b")[1]["message"]
     def beat(election):
         return agent.json("POST", f"/elections/default/{election}/candidates", {"candidate": "b", "live": 60000})[1]["candidates"]
 
@@ -276,5 +290,5 @@ def test_limit_evicts_the_oldest_vacant_rows_and_then_rejects(postgres, on, pref
     for name, left in (("one", "election/default/newer"), ("two", "")):
         assert campaign(agent, name, "a", LONG)[1]["elected"]
         wait_for(lambda: postgres.sql(f"SELECT key FROM {prefix}_records WHERE key LIKE '%er'") == left, "the eviction")
-    assert "election limit reached" in campaign(agent, "three", "a")[1]["message"]
+    assert re.search("election limit reached: .*; delete the rows of unused ones$", campaign(agent, "three", "a")[1]["message"])
     assert extend(agent, "led7", "a")[0] == 200 and leader_of(agent, "led19997") == "a"
