@@ -285,6 +285,26 @@ def test_a_load_at_a_rate_keeps_to_it_and_tells_of_a_server_that_stood_still(age
     assert result["delay_us"]["longest"] > 450000 and result["delay_us"]["p90"] > 100000
 
 
+@pytest.mark.timed
+@pytest.mark.thorough
+@pytest.mark.parametrize("protocol", ["grpc", "http"])
+def test_a_load_at_a_rate_tolerates_the_expiry_of_an_idle_clients_lease(agent, protocol):
+    ctl = Program().run(BUILD / "electctl", "bench", protocol, "-h", agent.url, "--rate=200", "-c", 10, "-i", 300, "--term=8s", "-o", "json")
+    wait_for(lambda: (agent.metric("election_agent_request_duration_seconds_count", action="campaign") or 0) > 5, "the load to begin")
+    for _ in range(2):
+        agent.pause()  # More clients start during the delay, and are idle afterward.
+        time.sleep(0.3)
+        agent.go_on()
+        time.sleep(0.05)
+    assert ctl.ended(120) == YES, ctl.output
+
+
+@pytest.mark.thorough
+def test_a_load_at_a_rate_tolerates_an_expiry_before_the_resignation(agents):
+    code, out, err = Electctl(agents(LEASE_MIN_TERM="500ms").start()).run("bench", "http", "--rate=1", "-c", 1, "-i", 1, "--term=800ms")
+    assert code == YES, out + err
+
+
 def test_a_load_on_nothing_says_so(ctl):
     code, _, err = ctl.run("bench", "http", host=f"127.0.0.1:{free_port()}")
     assert code == UNREACHABLE and "cannot connect: Connection refused" in err
