@@ -2,6 +2,7 @@
 """Measures how long three new replicas need to hold 64 shards, after a day during which a PostgreSQL transaction stayed open.
 
 The day is simulated: each shard's row gets the old versions that its renewals would have left, one for every 5 s.
+The rows of 180 waiting candidates in other elections get one for every 10 s.
 """
 import argparse
 import contextlib
@@ -9,14 +10,18 @@ import os
 import pathlib
 import subprocess
 import sys
+import tempfile
 import time
 
 from common import BUILD, ROOT
+from harness.agent import Agent
 from harness.postgres import Postgres, program
-from harness.program import Program
+from harness.program import Program, wait_for
+from harness.rest_calls import campaign
 
 SHARDS, REPLICAS = 64, 3
-RENEWAL_S = 5
+ELECTIONS, WAITERS = 20, 9
+RENEWAL_S, REPORT_S = 5, 10
 TARGET_S = 30
 REPLICA = f"""import os, signal
 from election_agent import Shards
@@ -28,15 +33,34 @@ shards = Shards("orders", {SHARDS})
 shards.close_on(signal.SIGTERM)
 shards.run(work)"""
 # An update by key would itself walk all earlier versions, so the rows are updated by address and indexed afterward.
-RENEWALS = """ALTER TABLE election.ela_records DROP CONSTRAINT ela_records_pkey;
-DO $$DECLARE rows tid[] := ARRAY(SELECT ctid FROM election.ela_records WHERE key LIKE 'election/%%'); BEGIN
+UPDATES = """DO $$DECLARE rows tid[] := ARRAY(SELECT ctid FROM election.ela_records WHERE key LIKE '%s'); BEGIN
   FOR i IN 1..%d LOOP
     WITH renewed AS (UPDATE election.ela_records SET version = (3 + i %% 2)::text::xid8 WHERE ctid = ANY (rows) RETURNING ctid)
     SELECT array_agg(ctid) INTO rows FROM renewed;
   END LOOP;
-END$$;
-ALTER TABLE election.ela_records ADD PRIMARY KEY (key);
-VACUUM ANALYZE election.ela_records"""
+END$$"""
+WAITER_KEYS = "alive//%task-%"
+
+
+def add_waiters(server: Postgres) -> None:
+    """Their rows are dated in the future, so that the sweep keeps them, as it does while the candidates wait."""
+    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
+        agent = Agent(directory, DRIVER=None, EMBEDDED_PATH=None, STORE=server.url(), KEY_PREFIX="election.ela").start()
+        stack.callback(agent.stop)
+        for election in range(ELECTIONS):
+            for replica in range(1 + WAITERS):
+                campaign(agent, f"task-{election}", f"web-{replica}.3bb082905db6", 60000)
+                time.sleep(0.01)  # An agent reports at most 200 candidates per second.
+        count = f"SELECT count(*) FROM election.ela_records WHERE key LIKE '{WAITER_KEYS}'"
+        wait_for(lambda: int(server.sql(count)) == ELECTIONS * WAITERS, "the rows of the candidates")
+    server.sql(f"UPDATE election.ela_records SET written = now() + interval '1 day' WHERE key LIKE '{WAITER_KEYS}'")
+
+
+def add_old_versions(server: Postgres, seconds: float) -> None:
+    server.sql("ALTER TABLE election.ela_records DROP CONSTRAINT ela_records_pkey")
+    for keys, interval_s in ("election/%orders%", RENEWAL_S), (WAITER_KEYS, REPORT_S):
+        server.sql("SET enable_seqscan = off;" + UPDATES % (keys, seconds / interval_s))
+    server.sql("ALTER TABLE election.ela_records ADD PRIMARY KEY (key); VACUUM ANALYZE election.ela_records")
 
 
 def count_held(replicas: list[Program]) -> int:
@@ -69,11 +93,12 @@ def main() -> int:
         with contextlib.ExitStack() as stack:
             server = stack.enter_context(Postgres(shared_buffers="128MB", max_wal_size="1GB")).start()
             _, healthy_s = deploy(build.resolve(), server.url(), options.limit)
+            add_waiters(server)
             psql = stack.enter_context(subprocess.Popen([program("psql"), "-XqAt", server.url()], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
             assert psql.stdin and psql.stdout
             print("BEGIN; SELECT pg_current_xact_id();", file=psql.stdin, flush=True)
             psql.stdout.readline()
-            server.sql(RENEWALS % (options.hours * 3600 / RENEWAL_S))
+            add_old_versions(server, options.hours * 3600)
             size = server.sql("SELECT pg_size_pretty(pg_total_relation_size('election.ela_records'))")
             held, seconds = deploy(build.resolve(), server.url(), options.limit)
         print(f"{build}: {held} of {SHARDS} shards after {seconds:.1f} s with a table of {size}, and {healthy_s:.1f} s with a new one", flush=True)

@@ -174,6 +174,28 @@ def test_a_request_does_not_visit_old_row_versions(primary, on, prefix):  # noqa
         assert entries_read() < 20 * versions
 
 
+def test_the_sweep_does_not_read_a_page_once_for_each_candidate(primary, on, prefix):  # noqa: F811
+    table, candidates = f"{prefix}_records", 40
+
+    def pages_read():
+        wait_for(lambda: primary.sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") == "0", "the end of the session")
+        return int(primary.sql(f"SELECT heap_blks_hit + heap_blks_read FROM pg_statio_user_tables WHERE relname = '{table}'"))
+
+    on(primary.url()).start().stop()
+    with transaction(primary.url(user="postgres"), "pg_current_xact_id()"):
+        primary.sql(f"""
+            SET search_path = election, public;
+            INSERT INTO {table} SELECT (jsonb_populate_record(r, jsonb_build_object('key', 'alive/' || i))).*
+              FROM {table} r, generate_series(1, {candidates}) i WHERE key = 'store/id';
+            DO $$BEGIN FOR i IN 1..300 LOOP
+              UPDATE {table} SET version = (3 + i % 2)::text::xid8 WHERE key LIKE 'alive/%';
+            END LOOP; END$$;
+            ANALYZE {table}""", user="app")
+        pages, before = int(primary.sql(f"SELECT relpages FROM pg_class WHERE relname = '{table}'")), pages_read()
+        on(primary.url()).start().stop()
+        assert 100 < pages <= pages_read() - before < 10 * pages
+
+
 @pytest.mark.thorough
 def test_batches_shrink_after_a_timeout_and_grow_again(primary, on, prefix):  # noqa: F811
     agent, shards = on(primary.url()).start(), [f"shard-{i}" for i in range(64)]
