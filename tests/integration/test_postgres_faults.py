@@ -63,6 +63,27 @@ def start_pair(make, url):
 
 
 @pytest.mark.thorough
+def test_a_drain_after_a_crash_does_not_restart_the_holdoff(primary, on, clock):  # noqa: F811
+    def renew():
+        return clock.call(extend, agent, "job", leader, 60000, token=token)[0]
+
+    agent = on(primary.url(), LEASE_MAX_TERM="1h").start()
+    token = campaign(agent, "job", "a", 60000)[1]["token"]
+    for leader, successor in "ab", "ba":
+        primary.crash()
+        for _ in range(4):
+            clock.wait_for(lambda: renew() == 200, "a renewal")
+            clock.advance(16, step=0.9)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            handover = pool.submit(agent.json, "PUT", "/election/job", {"leader": successor, "term": 60000, "drain": LONG})
+            clock.wait_for(lambda: renew() == 409 and agent.json("GET", "/election/job")[1]["expires_in"] > 60000, "the drain")
+            assert resign(agent, "job", leader, token=token)[0] == 200
+            status, body = handover.result()
+        assert status == 200, body
+        token = body["token"]
+
+
+@pytest.mark.thorough
 def test_clean_restart_and_vacuum_cause_no_holdoff(primary, on, clock):  # noqa: F811
     agents = start_pair(on, primary.url())
     token = campaign(agents[0], "job", "a", LONG)[1]["token"]

@@ -418,6 +418,15 @@ void view_update(struct cas_view *view, const struct cas_record *record, bool is
      */
     view->written = is_initial_load && record->age_us > 0 ? mono_add_us(now, -record->age_us) : now;
     /*
+     * A drain's term that was stored in this epoch counts only while the record keeps it (H6). Otherwise it would
+     * restart the hold-off of an election whose leader has survived the loss.
+     */
+    if (!view->record.is_unused || view->record.inherited) {
+        view->used_longest_ms = view->longest_ms;
+    } else if (!record->inherited) {
+        view->longest_ms = view->used_longest_ms;
+    }
+    /*
      * Track the longest recent term, which determines the length of a hold-off. Accept a lower value only if
      * a lease has been granted since the back end last lost writes. That grant proves that the earlier,
      * longer leases have ended.

@@ -36,6 +36,7 @@ struct cas_view {
     struct mono written; /* an upper bound on when the record was written, on the local clock */
     /* the longest term of the recent leases, including those whose writes were lost in a failover */
     int32_t longest_ms;
+    int32_t used_longest_ms; /* longest_ms before the lease became unused (H6) */
     /* the latest deadline of any lease from an earlier epoch; the hold-off lasts at least until then (H5) */
     struct mono inherited_until;
     /*

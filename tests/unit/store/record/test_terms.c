@@ -96,9 +96,10 @@ static void take_step(struct rig *rig, enum step step)
         view_begin_epoch(&rig->view, (struct cas_epoch){.follows_loss = true, .began = rig->now});
         plan_write_back(&rig->view, rig->now, wall_of(rig), &plan);
     } else {
+        bool has_token = step == RESIGN || requests[step].op == OP_RENEW;
         struct election_request request = {.op = requests[step].op,
                                            .candidate = STR("x"),
-                                           .token = step == RESIGN ? rig->view.token : 0,
+                                           .token = has_token ? rig->view.token : 0,
                                            .term_ms = requests[step].term_ms,
                                            .on_behalf = requests[step].on_behalf,
                                            .checkpoint = STR("c")};
@@ -130,6 +131,8 @@ static void a_term_is_forgotten_only_if_its_lease_has_ended_unused(void **state)
         {{CAMPAIGN, EXTEND, RESIGN}, SHORT_MS},
         {{CAMPAIGN, EXTEND, CHECKPOINT, RESIGN}, SHORT_MS},
         {{CAMPAIGN, EXTEND, EXPIRE, CAMPAIGN}, SHORT_MS},
+        {{CAMPAIGN, WRITE_BACK, EXTEND, RESIGN}, SHORT_MS},
+        {{CAMPAIGN, WRITE_BACK, EXTEND, CHECKPOINT, RESIGN}, SHORT_MS},
         {{PAUSE, RESUME}, 0},
         /* A leader has used the long term, or may have. */
         {{CAMPAIGN, EXTEND, RENEW, RESIGN}, LONG_MS},
@@ -139,6 +142,9 @@ static void a_term_is_forgotten_only_if_its_lease_has_ended_unused(void **state)
         {{PAUSE, CHECKPOINT, RESUME}, LONG_MS},
         {{PAUSE, RESIGN}, LONG_MS},
         {{PAUSE, WRITE_BACK, RESUME}, LONG_MS},
+        {{PAUSE, WRITE_BACK, EXTEND, RESUME}, LONG_MS},
+        {{CAMPAIGN, EXTEND, WRITE_BACK, RESIGN}, LONG_MS},
+        {{CAMPAIGN, WRITE_BACK, EXTEND, RENEW, RESIGN}, LONG_MS},
         {{PAUSE, EARLIER_RELEASE, RESUME}, LONG_MS},
         {{PAUSE, RENEW, EXTEND, RESUME}, LONG_MS},
         {{LONG_CAMPAIGN, PAUSE, RESUME}, LONG_MS},
