@@ -96,6 +96,10 @@ def test_a_primary_without_an_address_affects_only_its_slots(agents, servers, cl
     assert clock.call(campaign, agent, orphan, "a")[0] == 412
 
 
+def count_connections(server):
+    return int(server.call("INFO", "stats").partition("total_connections_received:")[2].split()[0])
+
+
 def test_a_server_of_another_cluster_is_not_used(agents, servers, clock):  # noqa: F811
     nodes, (stranger,) = make_cluster(servers, 3, "--appendonly", "yes"), make_cluster(servers, 1)
     agent = agents(**on_clusters([nodes[:1]], **PATIENT)).start()
@@ -108,6 +112,9 @@ def test_a_server_of_another_cluster_is_not_used(agents, servers, clock):  # noq
     stranger.start()
     clock.wait_for(lambda: says(agent, "belongs to another Redis Cluster"), "the warning")
     clock.advance(5)
+    before, began = count_connections(stranger), clock.monotonic()
+    clock.advance(5, step=0.05)
+    assert count_connections(stranger) - before < 5 * (clock.monotonic() - began)
     assert clock.call(extend, agent, moved, "a", TERM, token=tokens.pop(moved))[0] == 412
     keeps_renewing(clock, agent, tokens)
     assert stranger.call("KEYS", "*job*") == [] and agent.output.count("belongs to another Redis Cluster") < 10
