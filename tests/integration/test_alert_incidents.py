@@ -398,8 +398,15 @@ def test_the_selector_in_the_manual_excludes_a_kind_from_flapping(agent, clock, 
     assert recording.fired() == ["ElectionFlapping import", "ElectionFlapping scheduler"]
     selector = blocks("docs/operations/monitoring.md", "promql")[0].strip()
     edited = tmp_path / "alerts.yaml"
-    edited.write_text(RULES.read_text().replace(re.sub(r"\{.*\}", "", selector), selector))
+    edited.write_text(RULES.read_text().replace(re.sub(r", kind[^}]*", "", selector), selector))
     assert recording.fired(edited) == ["ElectionFlapping scheduler"]
+
+
+def test_regular_runs_of_doctor_fire_no_alert(agent, clock, tmp_path):
+    recording = Recording(clock, tmp_path, agent)
+    recording.run(900, lambda: Electctl(agent).run("doctor"))
+    assert agent.metric("election_agent_new_leaders_total", election="electctl-doctor") > 3 * 8
+    assert recording.fired() == []
 
 
 def test_failing_jobs_beyond_the_series_limit_alert(agent, clock, tmp_path):
