@@ -136,6 +136,22 @@ def test_helm_refuses_an_upgrade_that_changes_the_store(cluster):
     release.accepts("upgrade", "--reuse-values", "--set", "allowStoreChange=false")
 
 
+@pytest.mark.parametrize("package", ["kubernetes-helm", "kubernetes-helm=3"])
+def test_helm_refuses_to_install_pods_that_the_kustomize_service_would_select(cluster, package):
+    release = Release(cluster, package.replace("=", "-") + "-shared", package)
+    values = ("--set", "replicaCount=0,driver=kubernetes")
+    service = next(o for o in kustomized(DEPLOY / "kustomize/base") if (o["kind"], o["metadata"]["name"]) == ("Service", "election-agent"))
+    cluster.put(service, release.namespace)
+    for command in ("install",), ("upgrade", "--install"):
+        result = release.helm(*command, *values)
+        assert result.returncode != 0 and "would also select the pods of this release" in result.stderr, result.stderr
+    release.accepts("install", *values, "--set", "nameOverride=other", "--dry-run=server")
+    cluster.remove("Service", "election-agent", release.namespace)
+    release.accepts("install", *values)
+    cluster.put(service, release.namespace)
+    release.accepts("upgrade", "--reuse-values")
+
+
 def test_helm_ignores_the_credentials_of_a_keyword_connection_string(cluster):
     release = Release(cluster, "keywords")
     release.secret("store", "host=a user=u password=hunter2 dbname=d")

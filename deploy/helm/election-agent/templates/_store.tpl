@@ -88,11 +88,25 @@ Old and new agents would elect separate leaders during the rollout.
 {{- end }}
 {{- end }}
 
+{{- /* The kustomize manifests select pods by name alone, so their Service would also lead to this release's store. */ -}}
+{{- define "election-agent.refuseSharedName" -}}
+{{- $labels := include "election-agent.labels" . | fromYaml }}
+{{- $selector := dig "spec" "selector" dict (lookup "v1" "Service" .Release.Namespace "election-agent") }}
+{{- if deepEqual $selector (pick $labels "app.kubernetes.io/name") }}
+  {{- fail `installation refused: the Service election-agent would also select the pods of this release.
+Its clients would reach two stores, which elect separate leaders.
+  Delete that Service and its PodDisruptionBudget, use another namespace, or set nameOverride.` }}
+{{- end }}
+{{- end }}
+
 {{- /* Checks an upgrade, and prints the Deployment's annotations for the next check. */ -}}
 {{- define "election-agent.checkStore" -}}
 {{- $release := .Release }}
 {{- $env := include "election-agent.env" . | fromYamlArray }}
 {{- $new := include "election-agent.store" (dict "env" $env "namespace" $release.Namespace) | fromYaml }}
+{{- if and $release.IsInstall (ne (include "election-agent.fullname" .) "election-agent") }}
+  {{- include "election-agent.refuseSharedName" . }}
+{{- end }}
 {{- if and $release.IsUpgrade (not .Values.allowStoreChange) }}
   {{- with lookup "apps/v1" "Deployment" $release.Namespace (include "election-agent.fullname" .) }}
     {{- include "election-agent.refuseStoreChange" (dict "live" . "new" $new) }}
