@@ -19,7 +19,7 @@ silent() {
 }
 
 test_files() { # PATTERN
-    find tests/clients -name node_modules -prune -o -name "$1" -print
+    find tests/clients tests/soak -name node_modules -prune -o -name "$1" -print
 }
 
 lint_python() {
@@ -35,7 +35,7 @@ lint_typescript() {
 }
 
 lint_go() {
-    check . silent gofmt -d clients/go examples tests/clients bench
+    check . silent gofmt -d clients/go examples tests/clients tests/soak bench
     check clients/go golangci-lint run --allow-parallel-runners
     GOWORK=off check bench/loadgen golangci-lint run --allow-parallel-runners --config ../../clients/go/.golangci.yml
     # The test programs belong to no module. Named as files, they find the library through go.work.

@@ -44,11 +44,11 @@ def make(home, names):
     return pathlib.Path(home)
 
 
-def sign(home: pathlib.Path, name: str, ca: str, starts_in_s: int = -DAY_S) -> None:
+def sign(home: pathlib.Path, name: str, ca: str, starts_in_s: int = -DAY_S, days: int = 2) -> None:
     """Writes NAME.crt from NAME.csr and NAME.ext. It is backdated by default, because the wall clock can be set back."""
     start = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + starts_in_s))
     issuer = "-selfsign" if name == ca else f"-cert {ca}.crt"
-    command = f"ca -batch -notext {issuer} -keyfile {ca}.key -in {name}.csr -extfile {name}.ext -startdate {start} -days 2 -out {name}.crt"
+    command = f"ca -batch -notext {issuer} -keyfile {ca}.key -in {name}.csr -extfile {name}.ext -startdate {start} -days {days} -out {name}.crt"
     with tempfile.TemporaryDirectory() as scratch:
         pathlib.Path(scratch, "index.txt").touch()
         (config := pathlib.Path(scratch, "ca.cnf")).write_text(CA_CONFIG.format(scratch=scratch))
