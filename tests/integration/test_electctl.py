@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import threading
 import time
+import types
 
 import pytest
 
@@ -14,6 +15,7 @@ from harness import certificates
 from harness.agent import free_port, wait_for
 from harness.callers import Callers
 from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl
+from harness.faulty_link import FaultyLink
 from harness.program import BUILD, SANITIZER, Program
 from harness.proxy import Proxy
 from harness.secure import pki, secure  # noqa: F401
@@ -300,9 +302,14 @@ def test_a_load_at_a_rate_tolerates_the_expiry_of_an_idle_clients_lease(agent, p
 
 
 @pytest.mark.thorough
-def test_a_load_at_a_rate_tolerates_an_expiry_before_the_resignation(agents):
-    code, out, err = Electctl(agents(LEASE_MIN_TERM="500ms").start()).run("bench", "http", "--rate=1", "-c", 1, "-i", 1, "--term=800ms")
-    assert code == YES, out + err
+def test_a_load_at_a_rate_tolerates_an_expiry_before_the_resignation(request, ctl, agent):
+    link = FaultyLink(types.SimpleNamespace(port=agent.http_port))
+    request.addfinalizer(link.stop)
+    link.stall_replies("PATCH")
+    bench = Program().run(BUILD / "electctl", "bench", "http", "-h", f"127.0.0.1:{link.port}", "--rate=100", "-c", 1, "-i", 1, "--term=4s", "-k", "load")
+    bench.wait_for(lambda: link.stalled and not ctl.json("elect", "leaders", "load")[1]["leaders"], "the expiry")
+    link.resume()
+    assert bench.ended() == YES, bench.output
 
 
 def test_a_load_on_nothing_says_so(ctl):
