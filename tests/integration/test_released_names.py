@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from harness.previous import RELEASE_0_8, ROOT, released, released_file
+from harness.previous import RELEASE_0_9, ROOT, released, released_file
 from harness.program import BUILD
 
 pytestmark = pytest.mark.thorough
@@ -21,16 +21,16 @@ NAMES = {
 
 @pytest.mark.parametrize("path", NAMES)
 def test_a_table_keeps_its_released_names(path: str) -> None:
-    old, new = (set(re.findall(NAMES[path], text, re.M)) for text in (released_file(RELEASE_0_8, path), (ROOT / path).read_text()))
+    old, new = (set(re.findall(NAMES[path], text, re.M)) for text in (released_file(RELEASE_0_9, path), (ROOT / path).read_text()))
     assert len(old) > 10 and old - new == set()
 
 
 def test_electctl_keeps_its_released_commands_and_flags() -> None:
-    commands = re.findall(r'^C\("([^"]+)"', released_file(RELEASE_0_8, "src/electctl/commands.def"), re.M)
+    commands = re.findall(r'^C\("([^"]+)"', released_file(RELEASE_0_9, "src/electctl/commands.def"), re.M)
 
     def flags(program: pathlib.Path) -> set[tuple[str, str]]:
         return {(command, flag) for command in commands for flag in re.findall(
             r"(?<!\S)--?[a-z][\w-]*|ELECTCTL_\w+", subprocess.check_output([program, "help", *command.split()], text=True, timeout=60))}
 
-    old = flags(released("electctl", RELEASE_0_8))
+    old = flags(released("electctl", RELEASE_0_9))
     assert ("run", "--schedule") in old and old - flags(BUILD / "electctl") == set()
