@@ -1,5 +1,6 @@
 """The agent on PostgreSQL: features, privileges, bad input and retention. Server faults are in test_postgres_faults.py."""
 import contextlib
+import re
 import socket
 import subprocess
 import urllib.parse

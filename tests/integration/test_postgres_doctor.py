@@ -56,9 +56,9 @@ def test_write_access_for_everyone(postgres, database, url):  # noqa: F811
     postgres.sql("ALTER TABLE ela_records ENABLE ROW LEVEL SECURITY", database)
     assert problems(url) == ""
     postgres.sql("CREATE POLICY open ON ela_records USING (true)", database)
-    postgres.sql(problems(url).split("; run ")[1] + "; DROP ROLE anon; GRANT DELETE ON ela_epoch TO PUBLIC", database)
+    postgres.sql(problems(url).split(" run ")[1] + "; DROP ROLE anon; GRANT DELETE ON ela_epoch TO PUBLIC", database)
     assert problems(url).startswith('note: PUBLIC can write to "public"."ela_epoch"')
-    postgres.sql(problems(url).split("; run ")[1], database)
+    postgres.sql(problems(url).split(" run ")[1], database)
     assert problems(url) == ""
 
 

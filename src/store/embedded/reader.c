@@ -363,8 +363,9 @@ enum err reader_run(const char *path, struct record_stream *stream, struct error
         err = run_child(path, file, (size_t)stat.st_size, stream, &cause);
         if (err == EA_CORRUPT) {
             err = error_set(error, EA_CORRUPT,
-                            "%s is damaged (%s): move it away to start empty, or restore a copy", path,
-                            cause.text);
+                            "%s is damaged (%s): wait for the longest term, then move it away to start "
+                            "empty, or restore a copy",
+                            path, cause.text);
         } else if (err != EA_OK) {
             err = error_set(error, EA_IO, "%s: %s; the file is unchanged, try again", path, cause.text);
         }

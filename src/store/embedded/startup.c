@@ -112,13 +112,12 @@ static enum err take_lock(struct startup *s, const char *directory, struct error
     if ((errnum == EACCES || errnum == EAGAIN) && fcntl(s->lock_fd, F_GETLK, &lock) == 0 &&
         lock.l_type != F_UNLCK) {
         if (lock.l_pid <= 0) { /* the holder is in another PID namespace or on another host */
-            return error_set(
-                error, EA_BUSY,
-                "%s is in use by a process in another container or on another host; give each agent "
-                "its own embedded.path",
-                directory);
+            return error_set(error, EA_BUSY,
+                             "%s is in use by a process in another container or on another host; stop it, or "
+                             "use a shared store",
+                             directory);
         }
-        return error_set(error, EA_BUSY, "%s is in use by process %ld; give each agent its own embedded.path",
+        return error_set(error, EA_BUSY, "%s is in use by process %ld; stop it, or use a shared store",
                          directory, (long)lock.l_pid);
     }
     return error_set_errno(error, EA_IO, errnum, "cannot lock %s", path);

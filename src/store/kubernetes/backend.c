@@ -145,7 +145,7 @@ const struct cas_backend kubernetes_cas_backend = {
     .timeout_text = "the API server did not respond in time",
     .contention_text = "Lease update failed: too many conflicts with other writers; retry later",
     .full_text = "election limit reached: the namespace has 20000 Leases; delete "
-                 "unused ones with kubectl delete lease, or use another store",
+                 "unused ones with kubectl delete lease",
     .key = write_key,
     .read = read_lease,
     .write = write_lease,

@@ -250,7 +250,8 @@ void pg_value_read(struct str value, struct cas_record *out)
     } else if (json_integer_value(json_object_get(doc, "format")) > FORMAT) {
         out->invalid = "the election's row was written by a newer release; upgrade this program";
     } else {
-        out->invalid = "the election's row is damaged; delete it from the records table";
+        out->invalid =
+            "the election's row is damaged; wait for one term, then delete it from the records table";
     }
     json_decref(doc);
 }

@@ -51,7 +51,7 @@ void pg_ddl_report_creation(const struct postgres *pg, PGresult *const *results,
     if (!pg_sql_prefix_has_schema(&pg->sql) && strcmp(pg->sql.schema, "public") == 0) {
         log_warning("postgres",
                     "tables created in schema public, where migration tools can reject or drop them; "
-                    "move them to schema " PG_OWN_SCHEMA,
+                    "move them to schema " PG_OWN_SCHEMA " (docs/stores/postgresql.md#moving-the-tables)",
                     LOG_TEXT("prefix", pg->sql.prefix));
     } else if (existing.n > 0) {
         log_warning("postgres",

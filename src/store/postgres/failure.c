@@ -12,7 +12,7 @@
 #define INTERNAL_STATE "XX000" /* Supavisor and Neon's proxy report their own errors with this code */
 
 #define USE_PRIMARY "connect to a writable primary, or list all servers in the URL"
-#define ADD_SLOTS   "raise the connection limit or use a pooler"
+#define ADD_SLOTS   "raise the connection limit, on standbys first, or use a pooler"
 #define FIX_TLS     "check sslmode, sslrootcert and the host name in the URL"
 #define FIX_NAMES   "check the user and database names in the URL"
 #define FIX_PORT    "check that the host and port belong to a PostgreSQL server"

@@ -328,7 +328,8 @@ bool pg_server_can_create(const struct pg_server *server, const struct pg_sql *s
     }
     if (server->conflicting_schema[0] != '\0') {
         pg_failure_set(failure, PG_PERMANENT,
-                       "tables not created: they exist in schema %s; move them in one transaction: %s"
+                       "tables not created: they exist in schema %s; read "
+                       "docs/stores/postgresql.md#moving-the-tables, then move them in one transaction: %s"
                        "ALTER TABLE %s.\"%s_records\" SET SCHEMA " PG_OWN_SCHEMA "; "
                        "ALTER TABLE %s.\"%s_epoch\" SET SCHEMA " PG_OWN_SCHEMA ";",
                        server->conflicting_schema,

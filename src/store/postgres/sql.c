@@ -43,7 +43,7 @@ const char pg_sql_upgrade[] = "CREATE INDEX IF NOT EXISTS \"$P_version\" ON $R (
     "IF target <> ALL (used) AND '" PG_OWN_SCHEMA "' = ANY (used) THEN\n" \
     "  RAISE 'the tables exist in schema " PG_OWN_SCHEMA "; add the key prefix " PG_OWN_SCHEMA ".%s after the role';\n" \
     "ELSIF target <> ALL (used) AND target = '" PG_OWN_SCHEMA "' AND used <> '{}' THEN\n" \
-    "  RAISE 'the tables exist in another schema; move them with ALTER TABLE ... SET SCHEMA';\n" \
+    "  RAISE 'the tables exist in another schema; move them (docs/stores/postgresql.md#moving-the-tables)';\n" \
     "END IF;\n"
 
 /* CREATE SCHEMA IF NOT EXISTS would need a privilege on the database even if the schema exists. */

@@ -283,8 +283,8 @@ static void check_layouts(struct finding_context *context, const struct server_f
     }
     if (counts[LAYOUT_FLAT] > 0 && counts[LAYOUT_KIND] > 0) {
         emit(context, REDIS_WRONG,
-             "key layout mismatch: %zu servers use flat and %zu use kind; stop every agent for the longest "
-             "term, empty the servers that differ, and restart the agents",
+             "key layout mismatch: %zu servers use flat and %zu use kind; stop all agents and direct clients "
+             "for the longest term, and delete only the keys under KEY_PREFIX/ on the servers that differ",
              counts[LAYOUT_FLAT], counts[LAYOUT_KIND]);
     } else if (counts[LAYOUT_NONE] > 0 && counts[LAYOUT_FLAT] + counts[LAYOUT_KIND] > 0) {
         emit(context, REDIS_NOTE,
@@ -345,9 +345,9 @@ static void describe_setup(struct finding_context *context, const struct server_
         emit(context, REDIS_NOTE,
              "one server is a single point of failure: no new leader for one term after a restart; at most "
              "one leader %s",
-             facts->persists
-                 ? "as long as it keeps its data"
-                 : "unless it restarts empty and a newly started process connects first (enable appendonly)");
+             facts->persists ? "as long as it keeps its data"
+                             : "unless it restarts empty and a newly started process connects first "
+                               "(to enable AOF, follow docs/stores/redis.md#enabling-aof)");
     }
 }
 
@@ -406,7 +406,7 @@ static void check_persistence(struct finding_context *context, const struct serv
         emit(context, REDIS_NOTE,
              "AOF is off on %zu of %zu servers: if a majority loses power, checkpoints and leases can be "
              "lost, which "
-             "can result in two leaders; set appendonly yes",
+             "can result in two leaders; to enable it, follow docs/stores/redis.md#enabling-aof",
              lacking, n);
     }
 }

@@ -139,7 +139,7 @@ static void write_options(struct register_operation *op)
     uint64_t since = op->options.since != 0 ? op->options.since : (uint64_t)loop_wall(loop).us;
     if (since <= 1) {
         finish(op, "cannot change the options: their stored version was set to 1 by hand; delete the field "
-                   "\"options\" of the election's meta key");
+                   "\"options\" of the election's meta key on every server");
         return;
     }
     since -= since > UINT32_MAX ? random_step(op) : 1;

@@ -96,7 +96,7 @@ static bool try_bytes(struct damaged *d, const char *bytes, size_t n)
     }
     assert_int_equal(err, EA_CORRUPT);
     assert_non_null(strstr(error.text, d->rig.file));
-    assert_non_null(strstr(error.text, "move it away"));
+    assert_non_null(strstr(error.text, "wait for the longest term, then move it away"));
     size_t left;
     char *after = rig_read(d->rig.file, &left);
     assert_true(left == n && memcmp(after, bytes, n) == 0);

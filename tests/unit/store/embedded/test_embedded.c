@@ -554,11 +554,11 @@ static void a_second_agent_is_told_which_process_holds_it(void **state)
     if (child == 0) {
         struct startup startup;
         struct error error = ERROR_NONE;
-        char expected[32];
+        char expected[64];
         struct startup_options options = {
             .directory = rig->directory, .clock = &rig->clock.clock, .boot_id_file = rig->boot_id_file};
         enum err err = startup_run(&startup, &options, &error);
-        snprintf(expected, sizeof expected, "process %d", (int)parent);
+        snprintf(expected, sizeof expected, "process %d; stop it, or use a shared store", (int)parent);
         _exit(err == EA_BUSY && strstr(error.text, expected) != NULL ? 0 : 1);
     }
     assert_int_equal(waitpid(child, &status, 0), child);

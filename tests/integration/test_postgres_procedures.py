@@ -1,0 +1,114 @@
+"""Follows the instructions that change a running PostgreSQL, beside an application's data, and then restarts the servers."""
+import configparser
+import re
+import subprocess
+
+import pytest
+
+from harness.electctl import Electctl
+from harness.postgres import PgBouncer, Postgres, program
+from harness.procedures import LONG_TERMS, Leader, quoted, section, steps
+from harness.program import Program, wait_for
+from harness.redis_setup import managed  # noqa: F401
+from harness.rest_calls import says
+
+pytestmark = pytest.mark.thorough
+PAGE = "stores/postgresql.md"
+SETTINGS = {"DRIVER": None, **LONG_TERMS}
+
+
+@pytest.fixture
+def database(managed):
+    """Starts a server that has a table of the application."""
+    def start(**settings):
+        server = managed(Postgres(**settings)).start()
+        server.sql("CREATE TABLE orders (id int PRIMARY KEY)", user="app")
+        return server
+    return start
+
+
+def restart(*servers):
+    for server in servers:
+        server.shut_down()
+        server.start()
+
+
+def setup_script(prefix):
+    return Electctl().run("store", "schema", "app", prefix)[1]
+
+
+def test_the_agents_pool_leaves_the_applications_sessions_separate(agents, database, managed, request):
+    server = database()
+    pooler = managed(PgBouncer(server, pool_mode="session", admin_users="app")).start()
+    recipe = re.search(r"```ini\n(.*?)```", section(PAGE, "PgBouncer and other poolers"), re.S)[1]
+    merged = configparser.ConfigParser()
+    merged.read(pooler.directory / "pgbouncer.ini")
+    merged.read_string(recipe.replace("host=db", f"host=127.0.0.1 port={server.port}"))
+    with open(pooler.directory / "pgbouncer.ini", "w") as file:
+        merged.write(file)
+    pooler.sql("RELOAD", "pgbouncer", "app")
+
+    def takes_lock():
+        session = Program().run(program("psql"), "-XqAt", pooler.url(), stdin=subprocess.PIPE)
+        request.addfinalizer(session.kill)
+        session.write_line("SELECT pg_try_advisory_lock(1);")
+        return session.wait_for(lambda: session.log, "the result")[0]
+
+    assert [takes_lock(), takes_lock()] == ["t", "f"]
+    fleet = [agents(f"agent-{i}", STORE=pooler.url("election"), **SETTINGS).start() for i in range(3)]  # more than the pool's size
+    leader = Leader(fleet[0])
+    restart(server, pooler)
+    for agent in fleet:
+        leader.check(agent)
+    assert [takes_lock(), takes_lock()] == ["t", "f"]
+
+
+def test_logical_replication_resumes_after_the_tables_have_moved(agents, database):
+    publisher, subscriber = database(wal_level="logical"), database(wal_retrieve_retry_interval="200ms")
+    agent = agents(STORE=publisher.url(), **SETTINGS).start()
+    agent.wait_for(lambda: says(agent, f"docs/{PAGE}#moving-the-tables"), "the warning")
+    leader = Leader(agent)
+    subscriber.sql(setup_script("public.ela"), user="app")
+    publisher.sql("CREATE PUBLICATION everything FOR ALL TABLES")
+    subscriber.sql(f"CREATE SUBSCRIPTION everything CONNECTION '{publisher.url(user='postgres')}' PUBLICATION everything")
+
+    def replicate(order):
+        publisher.sql(f"INSERT INTO orders VALUES ({order})")
+        wait_for(lambda: subscriber.sql("SELECT count(*) FROM orders") == str(order), "the application's row")
+
+    replicate(1)
+    wait_for(lambda: subscriber.sql("SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel") == "t", "the initial copy")
+    statements = re.search(r"```sql\n(.*?)```", section(PAGE, "Moving the tables"), re.S)[1]
+    publisher.sql(statements, user="app")
+    leader.check(agent)
+    for step in steps(PAGE, "Moving the tables"):
+        if "subscriber" in step:
+            subscriber.wait_for(lambda: says(subscriber, "ERROR", quoted(step)[0]), "the subscriber's error")
+            subscriber.sql(statements, user="app")
+    replicate(2)
+    agent.stop()
+    agent.settings["KEY_PREFIX"] = "election.ela"
+    agent.start()
+    restart(publisher, subscriber)
+    leader.check(agent)
+    replicate(3)
+
+
+def test_revoking_public_access_keeps_a_role_that_depended_on_it(agents, database):
+    server = database()
+    tables = "election.ela_records, election.ela_epoch"
+    server.sql(setup_script("election.ela") + f"REVOKE ALL ON {tables} FROM app; GRANT ALL ON {tables} TO PUBLIC")
+    server.sql("GRANT USAGE ON SCHEMA election TO PUBLIC")
+    agent = agents(STORE=server.url(), KEY_PREFIX="election.ela", **SETTINGS).start()
+    leader = Leader(agent)
+
+    def advice():
+        return re.search("PUBLIC can write(.*) run (.*)", Electctl().run("doctor", "--store", server.url(), "--key-prefix=election.ela")[1])
+
+    condition, statement = advice().groups()
+    if "its own grant" in condition:
+        server.sql(setup_script("election.ela"))
+    server.sql(statement)
+    restart(server)
+    leader.check(agent)
+    assert not advice()
