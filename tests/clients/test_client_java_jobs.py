@@ -1,9 +1,11 @@
 """Jobs and the watchdog, in situations that only the JVM has."""
+import collections
 import signal
+import time
 
 import pytest
 
-from fault_proxy import FaultProxy
+from fault_proxy import FaultProxy, forward
 from harness.agent import wait_for
 from job_programs import Slot, last_attempt, start_replica, store_checkpoint
 
@@ -71,3 +73,22 @@ def test_the_log_names_add_plain_if_a_task_returns_after_a_cancellation(bare_rig
     replica.expect("started")
     replica.ask("close 0", "closed")
     assert [line for line in replica.messages if "result=aborted" in line and "use addPlain" in line]
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("job, status", [("billing", 403), ("shop-" + "x" * 300, 400)], ids=["forbidden", "invalid"])
+def test_a_rejected_job_does_not_replace_the_connections_that_other_jobs_share(bare_rig, job, status):
+    """After a failure, the library replaces all connections of the process, unless they are less than 2 s old."""
+    reads = collections.defaultdict(list)  # the times of the rejected reads on each connection
+
+    def record(exchange):
+        if job in exchange.path:
+            reads[exchange.connection].append(time.monotonic())
+        forward(exchange)
+
+    bare_rig.agent = bare_rig.new_agent(AUTH_TOKENS_FILE=bare_rig.tokens_file(shop="candidate default shop-*")).start()
+    bare_rig.proxy.default = record
+    replica = start_replica(bare_rig, "java", "a", bare_rig.proxy.url, ["env", "ELECTION_BEARER=shop"])
+    replica.add(job, "@every 2s").add("shop-report", "@every 2s").supervise().expect("completed")
+    replica.wait_for(lambda: any(times and times[-1] - times[0] > 5 for times in list(reads.values())), "a connection to last for 5 s", 60)
+    assert f"HTTP {status}" in replica.output

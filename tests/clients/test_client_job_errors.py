@@ -1,7 +1,7 @@
 """A job that the agent rejects is reported as an error, and a store outage prolongs close by only one term."""
 import pytest
 
-from fault_proxy import forward, replace, unavailable
+from fault_proxy import FaultProxy, forward, replace, unavailable
 from harness.agent import wait_for
 from job_scenario import every_language, has_result, is_vacant, last_error, owed, sent
 from scenario import SHORT_TERM
@@ -28,6 +28,20 @@ def test_a_rejected_campaign_is_logged_once_and_repeated(bare_rig, start):
     replica.wait_for(lambda: replica.all("completed"), "the run", 60)
     (message,) = replica.messages
     assert "job cannot run" in message and "term: too long" in message
+
+
+@pytest.mark.thorough
+@pytest.mark.timed
+@every_language
+def test_a_job_that_two_agents_reject_is_logged_once(bare_rig, start, request):
+    proxies = [FaultProxy(bare_rig.new_agent(LEASE_MAX_TERM="60s").start()) for _ in range(2)]
+    for proxy in proxies:
+        request.addfinalizer(proxy.kill)
+    replica = start("a", ",".join(proxy.url for proxy in proxies)).add("report", "@daily").supervise()
+    replica.wait_for(lambda: all(len(proxy.sent("POST")) >= 2 for proxy in proxies), "two campaigns at each agent", 60)
+    replica.ask("close", "closed")
+    (message,) = [line for line in replica.messages if "HTTP 400" in line]
+    assert "job cannot run" in message
 
 
 @pytest.mark.thorough

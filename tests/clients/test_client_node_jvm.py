@@ -87,6 +87,15 @@ def test_a_second_address_needs_a_certificate_for_the_name(rig, tmp_path):
     candidate("DNS:agents.test").expect("started")
 
 
+@pytest.mark.parametrize("language", ["java"])
+@pytest.mark.parametrize("names, accepted", [("DNS:agents.test", True), ("IP:127.0.0.1", False)], ids=["name", "address"])
+def test_a_host_name_with_a_trailing_dot_is_verified_without_the_dot(rig, tmp_path, names, accepted):
+    pki = certificates.make(tmp_path, names)
+    url = rig.secure_agent(pki).replace("localhost", "agents.test.")
+    candidate = rig.candidate(url, resolve="127.0.0.1", ca_file=pki / "ca.crt")
+    assert candidate.expect("started") if accepted else candidate.expect("error")["type"] == "auth"
+
+
 def test_system_exit_in_the_work_runs_on_stop_and_resigns(bare_rig):
     program = bare_rig.spawn(*java_program("Exit"), bare_rig.agent.url)
     assert program.ended(60) == 3 and "on_stop leader=true" in program.output, program.output

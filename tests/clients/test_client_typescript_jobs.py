@@ -11,7 +11,7 @@ import time
 
 import pytest
 
-from fault_proxy import forward, held_until, replace, unavailable
+from fault_proxy import FaultProxy, forward, held_until, replace, unavailable
 from harness import sdk
 from harness.program import BUILD, Program
 from job_programs import checkpoint, last_attempt, store_checkpoint
@@ -62,6 +62,10 @@ def healthy(runs=1):
 
 def token(agent):
     return agent.json("GET", "/election/default/report")[1].get("token")
+
+
+def history(agent):
+    return [(event["action"], int(event["token"])) for event in agent.json("GET", "/elections/default/report")[1]["events"]]
 
 
 def test_a_thread_renews_under_exec_without_the_preloaded_modules(start, tmp_path):
@@ -165,6 +169,20 @@ def test_the_thread_takes_the_lease_back(bare_rig, start, exact):
 
 
 @pytest.mark.thorough
+def test_the_thread_takes_the_lease_back_if_the_second_agent_is_in_standby(bare_rig, start, request):
+    agent, proxy = bare_rig.agent, bare_rig.proxy
+    standby = FaultProxy(bare_rig.new_agent(DEFAULT_STATE="standby").start())
+    request.addfinalizer(standby.kill)
+    program = start(f"{proxy.url},{standby.url}", unaware=True)
+    first = token(agent)
+    proxy.default = unavailable
+    program.wait_for(lambda: not token(agent) and sent(standby, "POST", "report") > 1, "campaigns at the standby agent", 60)
+    proxy.default = forward
+    program.wait_for(lambda: token(agent) not in (None, first), "a new lease", 60)
+    assert finish(program)["starts"] == 1 and last_attempt(agent)[:3] == ("succeeded", 0, 1)
+
+
+@pytest.mark.thorough
 def test_the_thread_continues_under_the_old_lease_after_an_abandoned_drain(bare_rig, start):
     agent, proxy = bare_rig.agent, bare_rig.proxy
     program = start(proxy.url, unaware=True)
@@ -188,6 +206,8 @@ def test_the_thread_resigns_if_its_run_was_replaced(bare_rig, start):
     resignations = sent(proxy, "DELETE", "report")
     replaced.set()
     program.wait_for(lambda: sent(proxy, "DELETE", "report") > resignations and is_vacant(agent), "the resignation", 60)
+    resigned = proxy.sent("DELETE")[resignations].body["token"]
+    program.wait_for(lambda: ("resigned", resigned) in history(agent), "a resignation, and not an expiration")
     campaigns = sent(proxy, "POST", "report")
     program.write_line("term")
     program.wait_for(lambda: "term" in program.log, "a term to pass", 60)

@@ -350,7 +350,7 @@ public class Adapter {
     configure(arguments);
     if (args.containsKey("resolve")) {
       Path hosts = Path.of(args.get("journal") + ".hosts." + ProcessHandle.current().pid());
-      String entries = (args.get("resolve") + ",").replace(",", " agents.test\n");
+      String entries = (args.get("resolve") + ",").replace(",", " agents.test agents.test.\n");
       Files.writeString(hosts, entries + "127.0.0.1 localhost\n");
       System.setProperty("jdk.net.hosts.file", hosts.toString());
     }

@@ -1,0 +1,69 @@
+"""A client's CA file or token file changes while the agent keeps running."""
+import shutil
+import time
+
+import pytest
+
+from fault_proxy import forward, replace
+from harness import sdk
+from job_programs import Slot
+from job_scenario import every_language, has_result, owed
+
+pytestmark = pytest.mark.thorough
+
+
+def install(target, *sources):
+    fresh = target.with_suffix(".next")
+    fresh.write_text("".join(source.read_text() for source in sources))
+    fresh.rename(target)
+
+
+@every_language
+def test_a_job_runs_after_the_ca_is_rotated(clock, bare_rig, start, pki, tmp_path):
+    """The event stream stays open, so the read of the job's record is the only request that needs the new CA."""
+    def is_registered():
+        return '"resigned"' in sdk.execute("curl", "-sS", "--cacert", "ca.crt", f"{url}/elections/default/report", cwd=pki)
+
+    home, slot = shutil.copytree(pki, tmp_path / "pki"), Slot(3600)
+    url = bare_rig.secure_agent(home)
+    replica = start("a", url, ["env", f"ELECTION_TLS_CA={home / 'ca.crt'}"]).add("report", slot.schedule).supervise()
+    replica.wait_for(is_registered, "the job to be registered", 60)
+    install(home / "ca.crt", pki / "ca.crt", pki / "other-ca.crt")
+    install(home / "server.crt", pki / "false-server.crt")  # issued by the other CA
+    clock.jump(100)  # the agent closes the idle connections
+    replica.send(f"skew {int(slot.at - time.time() + 1) * 1000}")
+    replica.wait_for(lambda: replica.all("completed"), "the run", 60)
+    assert replica.times("completed") == [slot.at]
+
+
+@pytest.mark.timed
+def test_a_leader_keeps_its_connection_if_the_ca_file_changes_before_the_certificate(rig, pki, tmp_path):
+    ca_file = tmp_path / "ca.crt"
+    install(ca_file, pki / "ca.crt")
+    leader = rig.leader(rig.secure_agent(pki), ca_file=ca_file, term=90000)  # renews before an idle connection is closed
+    install(ca_file, pki / "other-ca.crt")
+    time.sleep(1.2)  # the libraries reread a client certificate after 1 s, and must not include the CA file
+    rig.renews(leader)
+    rig.renews(leader)
+    assert not leader.all("canceled") and "certificate" not in leader.output
+
+
+@every_language
+def test_a_result_is_stored_once_an_empty_token_file_has_the_new_token(bare_rig, start, tmp_path):
+    def require_new_token(exchange):
+        if exchange.headers["Authorization"] == "Bearer new":
+            return forward(exchange)
+        rejected.append(exchange.path)
+        return replace(401, '{"code":"UNAUTHENTICATED","message":"unknown bearer token"}')(exchange)
+
+    bearer, rejected, slot = tmp_path / "bearer", [], owed(bare_rig.agent)
+    bearer.write_text("old")
+    replica = start("a", bare_rig.proxy.url, ["env", f"ELECTION_BEARER_FILE={bearer}"]).add("report", slot.schedule, "unaware").supervise()
+    replica.expect("started")
+    bearer.write_text("")
+    bare_rig.proxy.default = require_new_token
+    replica.send("open")
+    replica.wait_for(lambda: rejected.count("/elections/default/report/checkpoint") >= 2, "a second attempt to store the result")
+    bearer.write_text("new")
+    has_result(bare_rig.agent, "succeeded", 0, 1)
+    assert replica.times("started") == [slot.at]
