@@ -20,7 +20,10 @@ for (const [priority, expected] of [
       response.end(JSON.stringify({ elected: true, leader, token: '1', expires_in: 600_000 }))
     })
     await once(server.listen(0, '127.0.0.1'), 'listening')
-    context.t.after(() => server.close().closeAllConnections())
+    context.t.after(() => {
+      server.close()
+      server.closeAllConnections()
+    })
     const endpoints = `http://127.0.0.1:${server.address().port}`
     const options = { ...context.options, endpoints, termMs: 600_000, priority }
     await context.own(new Election('job', options)).run(() => {})
