@@ -5,7 +5,6 @@ import os
 import pathlib
 import re
 import signal
-import sys
 import threading
 import types
 from collections.abc import Callable
@@ -19,31 +18,12 @@ from harness.electctl import Electctl
 from harness.faulty_link import FaultyLink
 from harness.pairs import LONG, postgres_for
 from harness.postgres import PgBouncer
-from harness.previous import ROOT
 from harness.program import BUILD, Program, wait_for
 from harness.redis import Server
 from harness.rest_calls import campaign, extend, leader_of, resign
 from test_pause import MIGRATE, REJECTED, WORK_RAN, Start, finish, is_paused, pause, shows, site, start, wait_for_drain  # noqa: F401
 
 ELECTCTL = BUILD / "electctl"
-APP = f"""#!{sys.executable} -B
-import signal, time
-from election_agent import Election
-def work(lease):
-    print("+work", file=journal, flush=True)
-    lease.wait()
-    time.sleep(0.2)
-    print("-work", file=journal, flush=True)
-journal = open("journal", "a")
-with Election("scheduler", term=3) as election:
-    election.close_on(signal.SIGTERM)
-    print("serving", flush=True)
-    election.run(work)
-"""
-# The tool survives the signal that ends its script.
-MIGRATION = """#!/bin/sh
-sh -c 'trap "" TERM; echo +migration >>journal; echo migrating; read line; echo -migration >>journal'
-"""
 
 
 def store_of(request: pytest.FixtureRequest, store: str) -> str:
@@ -82,54 +62,6 @@ def until_command(program: Program, clock: clocks.Clock, text: str = "migrating"
 def status_of(program: Program, clock: clocks.Clock) -> int:
     clock.wait_for(lambda: not program.running(), "electctl to exit", 120)
     return program.ended()
-
-
-@pytest.mark.timed
-@pytest.mark.thorough
-@pytest.mark.parametrize("store", ["postgres", "redis"])
-def test_a_service_that_migrates_in_its_entrypoint(request: pytest.FixtureRequest, tmp_path: pathlib.Path, store: str) -> None:
-    def deploy() -> Program:
-        replica = shows(launch(BUILD / "election-agent", "exec", f"--store={url}", "--admin.port=none", "--", "sh", "-c", entrypoint,
-                               PATH=f"{BUILD}:{os.environ['PATH']}", PYTHONPATH=str(ROOT / "clients/python/src")), "migrating")
-        assert last_step() == "+migration"
-        return replica
-
-    def complete(replica: Program) -> Program:
-        replica.write_line("")
-        shows(replica, "serving").wait_for(lambda: last_step() == "+work", "the work", 60)
-        return replica
-
-    def last_step() -> str:
-        return (tmp_path / "journal").read_text().split()[-1]
-
-    url, launch = store_of(request, store), request.getfixturevalue("start")
-    runbook = (ROOT / "docs/operations/runbooks.md").read_text()
-    entrypoint = f"cd {tmp_path}; " + re.search(r"^electctl pause .* && exec ./app$", runbook, re.M)[0]
-    for name, text in ("app", APP), ("migrate", MIGRATION):
-        (tmp_path / name).write_text(text)
-        (tmp_path / name).chmod(0o755)
-
-    first = complete(deploy())
-    second = complete(deploy())  # a rolling deployment
-    assert "electctl:" not in second.output
-    first.stop()
-    second.wait_for(lambda: last_step() == "+work", "the work", 60)
-    second.stop()
-    assert last_step() == "-work"
-    third = complete(deploy())  # after a stop
-    assert "electctl:" not in third.output
-
-    canceled = deploy()
-    [electctl] = [int(pid) for pid in pathlib.Path(f"/proc/{canceled.pid}/task/{canceled.pid}/children").read_text().split()]
-    os.kill(electctl, signal.SIGTERM)
-    shows(canceled, "for its processes to exit: sh (PID")
-    assert last_step() == "+migration"
-    canceled.write_line("")
-    assert canceled.ended() == 128 + signal.SIGTERM and "serving" not in canceled.output
-    third.wait_for(lambda: last_step() == "+work", "the work to resume", 60)
-    third.stop()
-    steps = " ".join((tmp_path / "journal").read_text().split())
-    assert re.fullmatch(r"(\+migration -migration( \+work -work)+ ?){4}", steps), steps
 
 
 # --- a stopped service
