@@ -60,7 +60,7 @@ func main() { panic(runJobs(context.Background())) }
 def build_go(directory):
     """The example's job returns immediately, so a wait is added to it."""
     recipes.write_files("go", directory, "jobs.go")
-    source, line = (directory / "jobs.go").read_text(), 'fmt.Println("report for", scheduledAt)'
+    source, line = (directory / "jobs.go").read_text(), 'fmt.Println("report for", scheduledAt.Format(time.DateOnly))'
     assert line in source
     (directory / "jobs.go").write_text(source.replace(line, 'fmt.Println("started", scheduledAt); waitForRelease(); fmt.Println("completed", scheduledAt)'))
     (directory / "main.go").write_text(MAIN_GO)
@@ -81,7 +81,7 @@ def test_each_example_completes_once(bare_rig):
     with Restart(bare_rig) as restart:
         restart.add("guide", BERLIN, functools.partial(spawn, "python3", "guide.py"))
         restart.add("uwsgi", UTC, functools.partial(spawn, "bash", "-c", f"exec {python_programs.command('uwsgi')}"))
-        restart.add("go", BERLIN, functools.partial(spawn, "./main"))
+        restart.add("go", UTC, functools.partial(spawn, "./main"))
         for runtime in "node", "bun", "deno":
             restart.add(runtime, BERLIN, functools.partial(bare_rig.spawn, *sdk.javascript_runtime(runtime), "jobs.mjs"))
         restart.database.sql(recipe("sql") + "UPDATE progress SET done_until = '2020-01-01'; CREATE TABLE invoices (until timestamptz)", user="app")
