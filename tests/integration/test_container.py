@@ -93,6 +93,19 @@ def test_an_agent_runs_in_its_image_and_the_image_tells_whether_it_is_well(image
 
 
 @needs_root
+def test_the_health_check_of_a_monitor_needs_the_documented_variable(images, redis, tmp_path):
+    [variable] = re.findall(r"A monitor needs `EA_(\w+)=9780`", (ROOT / "docs/operations/install.md").read_text())
+    monitor = Contained(images["election-agent"], tmp_path, DRIVER=None)
+    monitor.settings.update(HTTP_PORT=free_port())  # in place of port 80, which is not the test's
+    monitor.start("monitor", f"--store={redis.url}", f"--admin.port={monitor.http_port}")
+    try:
+        assert monitor.probe().returncode == 1
+        assert monitor.probe(**{f"EA_{variable}": str(monitor.http_port)}).returncode == 0
+    finally:
+        monitor.stop()
+
+
+@needs_root
 def test_an_image_has_its_program_and_what_that_loads_and_no_more(images):
     for name, more in (("election-agent", {"sleep"}), ("elector", set())):
         root = images[name]
@@ -211,13 +224,16 @@ def engine(images):
         shutil.copytree(images["build"] / "images", engine.home / "build/images", symlinks=True)
         redis = [shutil.which(program) for program in (PROGRAM, "redis-cli")]
         subprocess.run([ROOT / "deploy/image-root.sh", engine.home / "build/redis", *redis], check=True)
+        subprocess.run([ROOT / "deploy/image-root.sh", engine.home / "build/electctl", BUILD / "electctl"], check=True, timeout=300)
+        # The real image is based on Debian's, which the engine cannot pull.
+        (engine.home / "electctl.Dockerfile").write_text("FROM scratch\nCOPY --from=build /electctl /\nUSER" + STAGES["electctl"].partition("\nUSER")[2])
         agent = f"FROM scratch AS election-agent\n{STAGES['election-agent']}"
         (engine.home / "agent.Dockerfile").write_text(agent)
         (engine.home / "redis.Dockerfile").write_text("FROM scratch\nCOPY --from=build /redis /\nVOLUME /data\nWORKDIR /data\n")
         (engine.home / "deploy").mkdir()
         shutil.copy(ROOT / "deploy/compose.yaml", engine.home / "deploy")
         engine.start()
-        for name, image in (("agent", "elections-agent-1"), ("agent", "elections-agent-2"), ("redis", "redis:7")):
+        for name, image in (("agent", "elections-agent-1"), ("agent", "elections-agent-2"), ("redis", "redis:7"), ("electctl", f"electctl:{VERSION}")):
             engine.call("podman", "build", "--format=docker", "--network=none", "--build-context=build=build", f"--file={name}.Dockerfile",
                         f"--tag=docker.io/library/{image}", "deploy")
         yield engine
@@ -240,6 +256,9 @@ def test_elections_outlive_what_compose_started(engine):
     compose(*up)
     assert ask(8080, "job", candidate="a", term=600000)["elected"]
     token = ask(8081, "job")["token"]
+    [doctor] = re.findall(r"^docker (run .* doctor .*)$", (ROOT / "docs/operations/install.md").read_text(), re.M)
+    doctor = doctor.replace(" electctl:", " docker.io/library/electctl:")  # Docker's meaning of a short name
+    assert set(re.findall(r"^ok +(agent-\d):8080", engine.call("podman", *doctor.split()), re.M)) == {"agent-1", "agent-2"}
     # An agent that crashes comes back by itself; meanwhile the other serves, also without one of the servers.
     engine.call("kill", "-9", engine.call("podman", "inspect", "--format={{.State.Pid}}", "elections-agent-1-1").strip())
     compose("kill", "redis-2")

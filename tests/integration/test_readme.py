@@ -1,6 +1,7 @@
 """Runs the README's examples. Only the addresses of the stores and the agent are replaced."""
 import re
 import signal
+import subprocess
 import sys
 
 import pytest
@@ -12,6 +13,7 @@ from harness.program import BUILD, Program, wait_for
 from harness.redis_setup import servers  # noqa: F401
 from test_docs import CODE_BLOCK, blocks, command, pointed_at
 from test_tour import ROOT
+from test_tutorial import pip_environment
 
 URL = "postgres://app@db/app"
 REDIS_URLS = "redis://r1,redis://r2,redis://r3"
@@ -19,7 +21,6 @@ REDIS_URLS = "redis://r1,redis://r2,redis://r3"
 
 @pytest.fixture
 def terminal(tmp_path):
-    """test_tutorial.py covers the installation."""
     (tmp_path / "scheduler.py").write_text(blocks("README.md", "python")[0])
     (tmp_path / "python").symlink_to(sys.executable)
     variables = {"PATH": f"{tmp_path}:{BUILD}:/usr/bin:/bin", "PYTHONPATH": str(ROOT / "clients/python/src"), "PYTHONDONTWRITEBYTECODE": "1",
@@ -52,6 +53,17 @@ def test_every_snippet_is_covered():
     assert [code.split()[0] for _, code in CODE_BLOCK.findall(readme)] == [
         "make", "election-agent", f"EA_REDIS_URLS={REDIS_URLS}", "curl", "import", "ELECTION_ENDPOINTS=localhost:8080"]
     assert re.search(r"`(docker compose .*?)`", readme)[1] + "\n" in (ROOT / "deploy/compose.yaml").read_text()
+
+
+@pytest.mark.thorough
+def test_the_library_installs_without_a_build(tmp_path):
+    """The directory has no Makefile, because a reader on macOS cannot build the programs."""
+    (tmp_path / "clients").symlink_to(ROOT / "clients")
+    (tmp_path / "scheduler.py").write_text(blocks("README.md", "python")[0])
+    [install] = re.findall(r"`(pip install .*?)`", (ROOT / "README.md").read_text())
+    script = f"python3 -m venv venv; . venv/bin/activate; {install}; python -c 'import scheduler'"
+    result = subprocess.run(["bash", "-ec", script], cwd=tmp_path, env=pip_environment(tmp_path), capture_output=True, text=True, timeout=300)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 @pytest.mark.thorough

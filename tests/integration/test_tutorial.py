@@ -41,6 +41,14 @@ def open_shell(request: pytest.FixtureRequest, directory: pathlib.Path, url: str
     return shell
 
 
+def pip_environment(directory: pathlib.Path) -> dict[str, str]:
+    """pip would download the build back end, so offer it the system's. For pip, the value 0 turns isolation off."""
+    backend = directory / "backend"
+    backend.mkdir()
+    (backend / "flit_core").symlink_to(pathlib.Path(importlib.util.find_spec("flit_core").origin).parent)
+    return sdk.environment(PATH="/usr/bin:/bin", PYTHONPATH=backend, PIP_NO_INDEX=1, PIP_NO_BUILD_ISOLATION=0)
+
+
 def test_every_section_with_commands_has_a_test() -> None:
     assert list(sections(PAGE)) == ["Install", "Convert the loop", "Run two replicas", "Kill the leader"]
 
@@ -55,14 +63,11 @@ def test_only_variable_and_omitted_output_may_differ(shown: str, printed: str, i
 @pytest.mark.thorough
 def test_install(request: pytest.FixtureRequest, tmp_path: pathlib.Path) -> None:
     """The checkout is a stand-in whose programs are already built. tools/readme_commands.sh builds a real one."""
-    checkout, backend = tmp_path / "my checkout", tmp_path / "backend"
+    checkout = tmp_path / "my checkout"
     checkout.mkdir()
     (checkout / "clients").symlink_to(sdk.ROOT / "clients")
     (checkout / "Makefile").write_text(f".PHONY: build\nbuild:\n\tln -s '{BUILD}' build\n")
-    # pip would download the build back end, so offer it the system's. For pip, the value 0 turns isolation off.
-    backend.mkdir()
-    (backend / "flit_core").symlink_to(pathlib.Path(importlib.util.find_spec("flit_core").origin).parent)
-    shell = Shell(checkout, sdk.environment(PATH="/usr/bin:/bin", PYTHONPATH=backend, PIP_NO_INDEX=1, PIP_NO_BUILD_ISOLATION=0), {})
+    shell = Shell(checkout, pip_environment(tmp_path), {})
     request.addfinalizer(shell.close)
     shell.follow(*steps(PAGE, "Install"))
     save_python_files(PAGE, tmp_path / "shop")
