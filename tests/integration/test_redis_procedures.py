@@ -204,13 +204,15 @@ def test_resharding_leaves_no_leader_on_the_old_shards(agents, shared, request):
 
 def test_repairing_a_layout_mismatch_keeps_the_applications_keys(agents, shared):
     nodes = shared(3)
+    agent = agents(**on(nodes, REDIS_KEY_LAYOUT="flat", **SETTINGS)).start()
+    all_count(agent, nodes)
+    leader = Leader(agent)
+    agent.stop()
+    nodes[2].call("DEL", *nodes[2].call("KEYS", "ela/*"))  # so that it accepts another layout
     other = agents("other", **on(nodes[2:], REDIS_KEY_LAYOUT="kind", **SETTINGS)).start()
     assert campaign(other, "other", "a")[1]["elected"]
     other.stop()
-    agent = agents(**on(nodes, REDIS_KEY_LAYOUT="flat", **LONG_TERMS)).start()
-    leader = Leader(agent)
     advice = re.search(r"and direct clients .* delete only the keys under (\S+) on", doctor(nodes))
-    agent.stop()
     nodes[2].call("DEL", *nodes[2].call("KEYS", advice[1].replace("KEY_PREFIX", "ela") + "*"))
     restart(nodes)
     leader.check(agent.start())
