@@ -18,7 +18,9 @@ static const struct redis_error known_errors[] = {
     {CODE("NOAUTH"), "a password is required; use redis://user:password@host", false},
     {CODE("WRONGPASS"), "invalid user or password; correct them in redis.urls", false},
     {CODE("NOPERM"), "denied by the ACL; docs/stores/redis.md lists the required permissions", false},
-    {CODE("NOINFO"), "evictions cannot be detected; set maxmemory-policy to noeviction", false},
+    {CODE("NOINFO"),
+     "evictions cannot be detected; set maxmemory-policy to noeviction (a full cache then rejects writes)",
+     false},
     {CODE("NOSCRIPT"), "the script cache was flushed; reloading the scripts", true},
     {CODE("TRYAGAIN"), "slot migration in progress; retrying", true},
     {CODE("ASK"), "slot migration in progress; following the redirect", true},
@@ -29,7 +31,9 @@ static const struct redis_error known_errors[] = {
      "server cannot save and rejects writes; check its log, or set stop-writes-on-bgsave-error no", false},
     {CODE("NOREPLICAS"), "too few replicas are connected; see min-replicas-to-write", false},
     {CODE("DENIED"), "server is in protected mode; set a password or bind it to a private address", false},
-    {CODE("WRONGTYPE"), "an election key holds other data; use a key_prefix that no other application uses",
+    {CODE("WRONGTYPE"),
+     "an election key holds other data; stop all clients, then use a key_prefix that no other application "
+     "uses",
      true},
     {PHRASE("unknown command"),
      "Redis 6.2 or later is required; check whether rename-command, the provider or a proxy blocks the "

@@ -368,11 +368,11 @@ static enum err check_shards(struct redis_conn *conn, const struct resp_value *v
             return handshake_layout_error(kind, error);
         }
         (void)str_escape(value->str, stored, sizeof stored);
-        return error_set(error, EA_CONFIG,
-                         "shard mismatch: server was shard %s and is now configured as %.*s; restore "
-                         "redis.urls, or stop every agent for the longest term and delete %.*s",
-                         stored, STR_ARG(conn->options.shard_position),
-                         STR_ARG(conn->options.shard_position_key));
+        return error_set(
+            error, EA_CONFIG,
+            "shard mismatch: server was shard %s and is now configured as %.*s; restore "
+            "redis.urls, or stop all agents and direct clients for the longest term and delete %.*s",
+            stored, STR_ARG(conn->options.shard_position), STR_ARG(conn->options.shard_position_key));
     }
     return EA_OK;
 }
