@@ -2,13 +2,14 @@
 import os
 import re
 import shutil
+import time
 
 import pytest
 
 from harness import sdk
 from harness.ports import free_port
 from harness.postgres import Postgres
-from harness.program import BUILD, keep_log
+from harness.program import BUILD, keep_log, wait_for
 from harness.transcript import Shell, steps
 from test_docs import CODE_BLOCK
 from test_tutorial import PAGE, URL
@@ -65,12 +66,13 @@ class Reader:
 
 
 def run_two_replicas(shell):
-    export, start_first, first_works, start_second, health, second_waits, info, jobs, *report = steps(PAGE, "Run two replicas")
+    export, start_first, first_works, start_second, health, second_waits, *inspection = steps(PAGE, "Run two replicas")
+    # A scheduled run would change the output, and Go does not follow the movable clock.
+    wait_for(lambda: (2 * 3600 - time.time()) % 86400 > 120, "02:00 UTC to pass", 120)
     first_token = int(shell.follow(export, start_first, first_works).split()[-1])
     shell.follow(start_second, health)
     shell.follow(second_waits, status=1)
-    shell.follow(info, jobs, *report[:-1])
-    shell.follow(report[-1]._replace(output=report[-1].output + "...\n"))  # at 02:00, there is also a scheduled run
+    shell.follow(*inspection)
 
     kill, second_works, history, stop, no_leader = steps(PAGE, "Kill the leader")
     assert int(shell.follow(kill, second_works).split()[-1]) > first_token

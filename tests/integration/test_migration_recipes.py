@@ -141,10 +141,9 @@ def test_a_long_job_delays_only_a_start_that_migrates(service):
     (service.directory / "long-job").touch()
     service.complete(service.deploy()).wait_for(lambda: "+job" in service.journal(), "the job")
     before = service.journal()
-    second = service.run(ENTRY_POINT)
-    second.wait_for(lambda: "serving" in second.output, "a start during the job")
+    shows(service.run(ENTRY_POINT), "serving")
     migrating = service.deploy()
-    migrating.wait_for(lambda: "pause@" in Electctl().run("elect", "info", "report", "--store", service.url, host="none")[1], "the pause")
+    migrating.wait_for(lambda: "pause@" in Electctl().run("elect", "info", "report", "--store", service.url, host="none")[1], "the pause", 60)
     assert service.journal() == before
 
     (service.directory / "long-job").unlink()
