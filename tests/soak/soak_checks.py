@@ -4,6 +4,7 @@ import collections
 import itertools
 import math
 import pathlib
+import statistics
 import sys
 from collections.abc import Iterator
 
@@ -73,20 +74,20 @@ def check_observers(history: History) -> Findings:
                     yield event.end, f"observer on {host} has the fencing token {token}, but {leader} leads"
 
 
-def usage_floors(history: History) -> Iterator[tuple[str, str, list[int]]]:
-    """Yields the lowest usage in the last three quarters of each long-lived process. A leak raises it, and a burst does not."""
+def usage_medians(history: History) -> Iterator[tuple[str, str, list[int]]]:
+    """Yields the median usage in the last three quarters of each long-lived process. A burst or an outage does not change it."""
     lives = collections.defaultdict(list)
     for sample in history.records["usage"]:
         lives[sample["name"], sample["pid"]].append(sample)
     for (name, _), life in lives.items():
         if life[-1]["at"] - life[0]["at"] >= GROWTH_LIFE_S:
             for unit in "kB", "descriptors":
-                yield name, unit, [min(sample[unit] for sample in life[len(life) * i // 4:len(life) * (i + 1) // 4]) for i in (1, 2, 3)]
+                yield name, unit, [statistics.median_low(sample[unit] for sample in life[len(life) * i // 4:len(life) * (i + 1) // 4]) for i in (1, 2, 3)]
 
 
 def check_growth(history: History) -> Findings:
-    for name, unit, (first, second, third) in usage_floors(history):
-        if first < second < third and third - first > (max(1024, first / 10) if unit == "kB" else 4):
+    for name, unit, (first, second, third) in usage_medians(history):
+        if min(second - first, third - second) > (max(512, first / 20) if unit == "kB" else 2):
             yield history.end, f"growth of {name}: {first}, {second} and {third} {unit}"
 
 
@@ -124,8 +125,8 @@ def print_events(history: History) -> None:
         print(f"{history.format_time(event.begin):>6}  {event.title:<36} {event.vacancy_s:9.1f} s {longest[0]:9.1f} s {max(longest[1:]):8.1f} s"
               f" {owners:11} {warnings:9}")
     print(f"{sum(len(history.work[name]) for name in LOOPS)} leaderships, {sum(len(history.work[name]) for name in JOB_INTERVALS)} runs")
-    for name, unit, floors in usage_floors(history):
-        print(f"{name}: {', '.join(map(str, floors))} {unit}")
+    for name, unit, medians in usage_medians(history):
+        print(f"{name}: {', '.join(map(str, medians))} {unit}")
 
 
 def report(directories: list[pathlib.Path]) -> int:
@@ -136,7 +137,7 @@ def report(directories: list[pathlib.Path]) -> int:
         print_events(history := History(directory))
         for check in CHECKS:
             findings = sorted(check(history))
-            is_skipped = check is check_growth and not any(usage_floors(history))
+            is_skipped = check is check_growth and not any(usage_medians(history))
             results["failed" if findings else "skipped" if is_skipped else "passed"] += 1
             for at, text in findings:
                 print(f"FAILED at {history.format_time(at)}: {text}")

@@ -60,6 +60,8 @@ ROWS = {
     "stale observer": ({"add": ["1 c scheduler saw 1 0"]}, "observer on c"),
     "memory leak": ({"usage": lambda at: {"kB": 5000 + 2 * at}}, "growth of agent"),
     "descriptor leak": ({"usage": lambda at: {"descriptors": 20 + at // 100}}, "growth of agent"),
+    "warm-up": ({"usage": lambda at: {"kB": 5000 + 4 * min(at, 900)}}, None),
+    "outages": ({"usage": lambda at: {"descriptors": {410: 4, 810: 10}.get(at, 20)}}, None),
     "bursts": ({"usage": lambda at: {"descriptors": 20 + at * (at % 100 == 10)}}, None),
     "new alert": ({"alerts": lambda at: {"A": "firing"} if at == 210 else {}}, "alert in a quiet period"),
     "alert from the start": ({"alerts": lambda at: {"A": "firing"} if at < 50 else {}}, "alert in a quiet period"),
