@@ -66,7 +66,8 @@ def write_images(build: pathlib.Path, output: pathlib.Path, work: pathlib.Path) 
     python = assemble("python", "/usr/bin/python3", "/usr/bin/sh", "/usr/bin/curl")  # curl also brings the libraries of the ssl module
     shutil.copytree(library, python / library.relative_to("/"), ignore=shutil.ignore_patterns("test", "config-*", "lib2to3", "ensurepip"))
     shutil.copytree(ROOT / "clients/python/src/election_agent", python / "election_agent")
-    shutil.copy(ROOT / "tests/cluster/app.py", python)
+    for name in ("app.py", "journal.py"):
+        shutil.copy(ROOT / "tests/cluster" / name, python)
     manual = (ROOT / "docs/clients/python.md").read_text()
     (python / "main.py").write_text(re.search(r"^# scheduler\.py\n(.*?)^```", manual, re.M | re.S)[1])
     write_archive(python, output, ["registry.example/scheduler:1.0", "registry.example/my-app:1.0", "my-app:1.0"], "python3", "app.py")

@@ -1,4 +1,4 @@
-"""The Kubernetes guide's manifests under a real kubelet. `make test-cluster` runs this file on the node that run.sh starts.
+"""The Kubernetes guide's manifests under real kubelets. `make test-cluster` runs this file on the control plane that run.sh starts.
 
 The file name does not begin with test_, so that other test runs do not collect it.
 """
@@ -76,9 +76,24 @@ def request(address, port, path="/"):
         connection.close()
 
 
-@pytest.fixture(scope="session", autouse=True)
-def restricted_namespace():
-    assert socket.gethostname() == "node" and not run("ip", "route", "show", "default").stdout, "run these tests with `make test-cluster`"
+def control_node(node, *action, **options):
+    return run(ROOT / "tests/cluster/run.sh", "--node", node, *action, **options).stdout
+
+
+def install_agents():
+    """Runs the guide's command, and returns its output."""
+    output = run("sh", "-c", re.search(r"^helm install .*?[^\\]$", GUIDE, re.M | re.S)[0]).stdout
+    roll_out("elections")
+    return output
+
+
+@pytest.fixture(scope="module", autouse=True)
+def require_cluster():
+    assert socket.gethostname() == "control-plane" and not run("ip", "route", "show", "default").stdout, "run these tests with `make test-cluster`"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def restricted_namespace(require_cluster):
     kubectl("label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
 
 
@@ -100,9 +115,7 @@ def apply():
 class TestAgents:
     @pytest.fixture(scope="class", autouse=True)
     def notes(self):
-        output = run("sh", "-c", re.search(r"^helm install .*?[^\\]$", GUIDE, re.M | re.S)[0]).stdout
-        roll_out("elections")
-        yield output
+        yield install_agents()
         run("helm", "uninstall", "elections")
 
     def test_the_notes_print_a_working_endpoint(self, notes):
@@ -181,7 +194,7 @@ class Traffic:
 
 
 def sidecar_memory_kib():
-    """The largest RssAnon of the sidecars on this node."""
+    """The largest RssAnon of the sidecars on all nodes."""
     sizes = []
     for pid in run("pgrep", "-x", "elector").stdout.split():
         try:
@@ -338,7 +351,7 @@ def test_the_manuals_check_passes_only_in_the_leaders_pod(apply, tmp_path):
     apply(kubectl("kustomize", write_kustomization(tmp_path)))
     roll_out("my-app")
     assert wait_for(passing, "the check to pass") == [holder("my-app")]
-    sidecars = run("pgrep", "-x", "elector").stdout.split()  # in the node's PID namespace
+    sidecars = run("pgrep", "-x", "elector").stdout.split()  # in the cluster's PID namespace
     run("kill", "-STOP", *sidecars)
     try:
         assert passing() == []
@@ -361,20 +374,21 @@ def test_an_owner_that_cannot_start_again_is_replaced_and_returns_as_a_follower(
     apply(yaml.safe_dump_all(objects))
     roll_out("my-app")
     first = wait_for(lambda: holder("my-app"), "a leader")
-    uid = get("pod", first)["metadata"]["uid"]
-    broken = pathlib.Path(f"/var/lib/kubelet/pods/{uid}/volumes/kubernetes.io~empty-dir/setup/broken")
-    broken.touch()
+    pod = get("pod", first)
+    uid, node = pod["metadata"]["uid"], pod["spec"]["nodeName"]
+    broken = f"/var/lib/kubelet/pods/{uid}/volumes/kubernetes.io~empty-dir/setup/broken"
+    control_node(node, "exec", "touch", broken)
     # After the loss of its sandbox, as after a node restart, a pod runs its init containers again.
     for kind in ("sandbox", "container"):
         selector = f'labels."io.kubernetes.pod.uid"=={uid},labels."io.cri-containerd.kind"=={kind}'
-        for container in run("ctr", "-n", "k8s.io", "containers", "list", "-q", selector).stdout.split():
-            run("ctr", "-n", "k8s.io", "tasks", "kill", "-s", "KILL", container, check=kind == "sandbox")
+        for container in control_node(node, "exec", "ctr", "-n", "k8s.io", "containers", "list", "-q", selector).split():
+            control_node(node, "exec", "ctr", "-n", "k8s.io", "tasks", "kill", "-s", "KILL", container, check=kind == "sandbox")
     killed = time.monotonic()
     second = wait_for(lambda: (name := holder("my-app")) != first and name, "a successor")
     print(f"\nfailover after {time.monotonic() - killed:.0f} s")
     wait_for(lambda: leads(second) == "True", "the successor to lead")
     assert "the leader's pod cannot start" in kubectl("logs", second, "-c", "elector")
-    broken.unlink()
+    control_node(node, "exec", "rm", broken)
     wait_for(lambda: is_ready(get("pod", first)), "the former leader to start")
     assert wait_for(lambda: leads(first), "its application") == "False"
     assert "this pod is the leader" not in kubectl("logs", first, "-c", "elector") and holder("my-app") == second
