@@ -140,13 +140,16 @@ def test_helm_refuses_an_upgrade_that_changes_the_store(cluster):
 def test_helm_refuses_to_install_pods_that_the_kustomize_service_would_select(cluster, package):
     release = Release(cluster, package.replace("=", "-") + "-shared", package)
     values = ("--set", "replicaCount=0,driver=kubernetes")
-    service = next(o for o in kustomized(DEPLOY / "kustomize/base") if (o["kind"], o["metadata"]["name"]) == ("Service", "election-agent"))
-    cluster.put(service, release.namespace)
+    services = {o["metadata"]["name"]: o for o in kustomized(DEPLOY / "kustomize/base") if o["kind"] == "Service"}
+    cluster.put(services["election-agent"], release.namespace)  # By itself, this can be a user's own address for the chart's pods.
+    release.accepts("install", *values, "--dry-run=server")
+    cluster.put(service := services["election-agent-headless"], release.namespace)
     for command in ("install",), ("upgrade", "--install"):
         result = release.helm(*command, *values)
         assert result.returncode != 0 and "would also select the pods of this release" in result.stderr, result.stderr
     release.accepts("install", *values, "--set", "nameOverride=other", "--dry-run=server")
-    cluster.remove("Service", "election-agent", release.namespace)
+    for name in services:
+        cluster.remove("Service", name, release.namespace)
     release.accepts("install", *values)
     cluster.put(service, release.namespace)
     release.accepts("upgrade", "--reuse-values")

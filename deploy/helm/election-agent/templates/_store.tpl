@@ -88,14 +88,14 @@ Old and new agents would elect separate leaders during the rollout.
 {{- end }}
 {{- end }}
 
-{{- /* The kustomize manifests select pods by name alone, so their Service would also lead to this release's store. */ -}}
+{{- /* The kustomize manifests select pods by name alone, so their Services would also lead to this release's store. */ -}}
 {{- define "election-agent.refuseSharedName" -}}
 {{- $labels := include "election-agent.labels" . | fromYaml }}
-{{- $selector := dig "spec" "selector" dict (lookup "v1" "Service" .Release.Namespace "election-agent") }}
+{{- $selector := dig "spec" "selector" dict (lookup "v1" "Service" .Release.Namespace "election-agent-headless") }}
 {{- if deepEqual $selector (pick $labels "app.kubernetes.io/name") }}
-  {{- fail `installation refused: the Service election-agent would also select the pods of this release.
-Its clients would reach two stores, which elect separate leaders.
-  Delete that Service and its PodDisruptionBudget, use another namespace, or set nameOverride.` }}
+  {{- fail `installation refused: the Service election-agent-headless would also select the pods of this release.
+Its clients could reach two stores, which elect separate leaders. Use another namespace, or set nameOverride.
+  To replace those agents, delete their Deployment, both Services, PodDisruptionBudget and NetworkPolicy, and wait for the longest term.` }}
 {{- end }}
 {{- end }}
 
