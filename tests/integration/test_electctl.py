@@ -312,6 +312,15 @@ def test_a_load_at_a_rate_tolerates_an_expiry_before_the_resignation(request, ct
     assert bench.ended() == YES, bench.output
 
 
+@pytest.mark.thorough
+def test_a_load_at_a_rate_counts_the_failed_resignation_of_an_idle_client(request, ctl, agent):
+    link = FaultyLink(types.SimpleNamespace(port=agent.http_port))
+    request.addfinalizer(link.stop)
+    link.relay = lambda data, source, sink: sink.sendall(data.replace(b"DELETE /", b"DELETE /missing/"))
+    code, out, _ = ctl.run("bench", "http", "--rate=1", "-c", 1, "-i", 1, "--term=1500ms", "-o", "json", host=f"127.0.0.1:{link.port}")
+    assert (code, json.loads(out)["failed"]) == (NO, 1)
+
+
 def test_a_load_on_nothing_says_so(ctl):
     code, _, err = ctl.run("bench", "http", host=f"127.0.0.1:{free_port()}")
     assert code == UNREACHABLE and "cannot connect: Connection refused" in err

@@ -57,7 +57,6 @@ struct bench_client {
     int64_t renewed_ns; /* when the last campaign or renewal was sent */
     uint32_t left;      /* requests remaining before the resignation */
     enum step step;
-    bool is_stale;
     bool has_campaigned;
     bool has_resigned;
 };
@@ -147,13 +146,15 @@ static const struct load_request *next_request(void *user, unsigned index)
     const struct bench *bench = user;
     struct bench_client *client = &bench->clients[index];
     /* With --rate, a client is idle for as long as the others keep up, and its lease can expire. */
-    client->is_stale = load_now() - client->renewed_ns > bench->options->term_us * 1000 / 2;
+    bool is_stale = load_now() - client->renewed_ns > bench->options->term_us * 1000 / 2;
     if (!client->has_campaigned) {
         client->has_campaigned = true;
         client->step = STEP_CAMPAIGN;
     } else if (client->left > 0) {
         client->left--;
-        client->step = client->is_stale ? STEP_CAMPAIGN : client->step == STEP_RENEW ? STEP_LOSE : STEP_RENEW;
+        client->step = is_stale ? STEP_CAMPAIGN : client->step == STEP_RENEW ? STEP_LOSE : STEP_RENEW;
+    } else if (is_stale && (client->step == STEP_RENEW || client->step == STEP_LOSE)) {
+        client->step = STEP_CAMPAIGN; /* so that the resignation finds a lease */
     } else if (!client->has_resigned) {
         client->has_resigned = true;
         client->step = STEP_RESIGN;
@@ -171,7 +172,7 @@ static void on_response(void *user, unsigned index, const struct load_response *
     struct bench *bench = user;
     enum step step = bench->clients[index].step;
     histogram_add(&bench->recent, response->delay_ns / 1000);
-    bench->failed += !response->is_ok && !(step == STEP_RESIGN && bench->clients[index].is_stale);
+    bench->failed += !response->is_ok;
     /*
      * Count unexpected results. Only campaigns are checked, because the HTTP response to a renewal has no
      * `elected` field.
