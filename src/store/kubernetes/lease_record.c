@@ -73,8 +73,7 @@ void lease_to_record(const struct kube_lease *lease, struct cas_record *out)
         out->options = (struct election_options){0};
     }
     if (out->holder[0] != '\0' && name_check("holder", str_of(out->holder), &ignored) != EA_OK) {
-        out->invalid =
-            "the Lease's holderIdentity is not a valid candidate name; correct or delete the Lease";
+        out->invalid = "the Lease's holderIdentity is not a valid candidate name; correct it";
     }
 }
 
