@@ -10,4 +10,4 @@ resources:
   - networkpolicy.yaml
 images:
   - name: election-agent
-    newTag: 0.9.0
+    newTag: 0.9.1
