@@ -38,15 +38,16 @@ def operate(operator: Operator, new: Release, seconds: float) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=float, default=60, help="the duration, including the upgrade (default: 60)")
-    parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="determines the order of the events")
+    parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="determines the order of the events and of the replicas' languages")
     parser.add_argument("--stores", nargs="+", choices=STORES, default=list(STORES))
     options = parser.parse_args()
-    old, new = previous_release(), current_release()
+    new, old = current_release(), previous_release()
     directory = pathlib.Path(tempfile.mkdtemp(prefix="soak-", dir=BUILD))
     print(f"Seed {options.seed}; the records and logs are in {directory}", flush=True)
-    operators = [operator(deployment(directory / store, old), options.seed) for store, (deployment, operator) in STORES.items() if store in options.stores]
-    for number in signal.SIGINT, signal.SIGTERM:
-        signal.signal(number, lambda *_: [operator.deployment.stopping.set() for operator in operators])
+    operators = [operator(deployment(directory / store, old, options.seed), options.seed) for store, (deployment, operator) in STORES.items() if store in options.stores]
+    for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
+        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            signal.signal(number, lambda *_: [operator.deployment.stopping.set() for operator in operators])
     with concurrent.futures.ThreadPoolExecutor() as pool:
         runs = [pool.submit(operator.deployment.record_failure, operate, operator, new, options.minutes * 60) for operator in operators]
         while concurrent.futures.wait(runs, timeout=1).not_done:

@@ -13,7 +13,7 @@ from soak_history import JOB_INTERVALS, LOOPS, History
 SLACK_S = 1.5  # for one beat, and for scheduling delays
 RUN_S = 10  # longer than any run of a job
 ALERT_WINDOW_S = 630  # the longest range in the alert rules, a scrape and an evaluation
-GROWTH_LIFE_S = 1200  # a younger process may still be warming up
+GROWTH_LIFE_S = {"kB": 2400, "descriptors": 1200}  # a younger process may still be warming up
 Findings = Iterator[tuple[float, str]]
 
 
@@ -42,6 +42,10 @@ def check_checkpoints(history: History) -> Findings:
             bound[line.resource] = max(bound[line.resource], line.value)
 
 
+def are_jobs_interrupted(history: History, begin: float, end: float) -> bool:
+    return any(event.interrupts_jobs and begin <= event.begin + event.vacancy_s + SLACK_S for event in history.events_between(begin, end))
+
+
 def check_runs(history: History) -> Findings:
     for job, interval in JOB_INTERVALS.items():
         first = math.ceil((history.begin + history.wall_offset) / interval) * interval
@@ -49,11 +53,12 @@ def check_runs(history: History) -> Findings:
             at = scheduled - history.wall_offset
             runs = [work for work in history.work[job] if work.scheduled == scheduled]
             for run in runs[:-1]:
-                if not any(event.interrupts_jobs for event in history.events_between(run.start, (run.end or run.last_beat) + SLACK_S)):
+                if not are_jobs_interrupted(history, run.start, (run.end or run.last_beat) + SLACK_S):
                     yield at, f"repeated run of {job}, after {run}"
             # A run that is late or interrupted is still due until the next scheduled time.
-            events = history.events_between(at + interval - RUN_S, at + interval)
-            if not any(run.is_complete for run in runs) and not any(event.interrupts_jobs or job in event.paused_jobs for event in events):
+            period = at + interval - RUN_S, at + interval
+            is_paused = any(job in event.paused_jobs for event in history.events_between(*period))
+            if not (any(run.is_complete for run in runs) or is_paused or are_jobs_interrupted(history, *period)):
                 yield at, f"missed run of {job}"
 
 
@@ -75,24 +80,28 @@ def check_observers(history: History) -> Findings:
 
 
 def usage_medians(history: History) -> Iterator[tuple[str, str, list[int]]]:
-    """Yields the median usage in the last three quarters of each long-lived process. A burst or an outage does not change it."""
+    """Yields the median usage in each quarter of the life of a long-lived process. A burst or an outage does not change it."""
     lives = collections.defaultdict(list)
     for sample in history.records["usage"]:
         lives[sample["name"], sample["pid"]].append(sample)
     for (name, _), life in lives.items():
-        if life[-1]["at"] - life[0]["at"] >= GROWTH_LIFE_S:
-            for unit in "kB", "descriptors":
-                yield name, unit, [statistics.median_low(sample[unit] for sample in life[len(life) * i // 4:len(life) * (i + 1) // 4]) for i in (1, 2, 3)]
+        for unit, seconds in GROWTH_LIFE_S.items():
+            if life[-1]["at"] - life[0]["at"] >= seconds:
+                yield name, unit, [statistics.median_low(sample[unit] for sample in life[len(life) * i // 4:len(life) * (i + 1) // 4]) for i in range(4)]
 
 
 def check_growth(history: History) -> Findings:
-    for name, unit, (first, second, third) in usage_medians(history):
-        if min(second - first, third - second) > (max(512, first / 20) if unit == "kB" else 2):
-            yield history.end, f"growth of {name}: {first}, {second} and {third} {unit}"
+    for name, unit, (first, second, third, last) in usage_medians(history):
+        step = max(512, second / 20) if unit == "kB" else 2
+        # A leak that events cause stops in the final quiet period, so the total is limited too. It leaves room for warm-up,
+        # and for clients that move between agents.
+        if min(third - second, last - third) > step or last > 1.5 * first + step:
+            yield history.end, f"growth of {name}: {first}, {second}, {third} and {last} {unit}"
 
 
 def check_quiet_periods(history: History) -> Findings:
     for quiet in (event for event in history.events if event.is_quiet):
+        yield from ((work.start, f"new leader in a quiet period: {work}") for work in history.work["scheduler"] if quiet.begin < work.start < quiet.end)
         samples = [sample for sample in history.records["alerts"] if quiet.begin <= sample["at"] <= quiet.end]
         if not samples:
             yield quiet.begin, "alerts were not evaluated"
@@ -108,11 +117,24 @@ def check_quiet_periods(history: History) -> Findings:
 def check_processes(history: History) -> Findings:
     yield from ((row["at"], row["text"]) for row in history.records["failure"])
     for row in history.records["cron"]:
-        if row["status"] and row["at"] < history.end and not any(event.interrupts_jobs for event in history.events_between(row["begin"], row["at"])):
+        if row["status"] and row["at"] < history.end and not are_jobs_interrupted(history, row["begin"], row["at"]):
             yield row["at"], f"cron entry exited with status {row['status']}"
 
 
-CHECKS = check_exclusion, check_checkpoints, check_runs, check_gaps, check_observers, check_growth, check_quiet_periods, check_processes
+def check_completeness(history: History) -> Findings:
+    """The other checks would pass without these records."""
+    if len(history.events) < 2 or not history.events[-1].is_quiet:
+        yield history.end, "no record of the final quiet period"
+    if not any(sample["name"] == "agent1" for sample in history.records["usage"]):
+        yield history.end, "no record of the resource usage of agent1"
+    replicas = {work.host for resource in LOOPS for work in history.work[resource]}
+    for word in "read", "wrote", "saw":
+        for host in replicas - {line.host for line in history.lines if line.word == word}:
+            yield history.end, f'no record of "{word}" on {host}'
+
+
+CHECKS = (check_exclusion, check_checkpoints, check_runs, check_gaps, check_observers, check_growth, check_quiet_periods, check_processes,
+          check_completeness)
 
 
 def print_events(history: History) -> None:
@@ -137,7 +159,7 @@ def report(directories: list[pathlib.Path]) -> int:
         print_events(history := History(directory))
         for check in CHECKS:
             findings = sorted(check(history))
-            is_skipped = check is check_growth and not any(usage_medians(history))
+            is_skipped = check is check_growth and all(unit != "kB" for _, unit, _ in usage_medians(history))
             results["failed" if findings else "skipped" if is_skipped else "passed"] += 1
             for at, text in findings:
                 print(f"FAILED at {history.format_time(at)}: {text}")

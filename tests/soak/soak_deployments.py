@@ -63,12 +63,14 @@ class Deployment:
     direct: dict[str, str]  # the same, without an agent
     scrape_config: dict[str, Any]
 
-    def __init__(self, directory: pathlib.Path, release: Release) -> None:
+    def __init__(self, directory: pathlib.Path, release: Release, seed: int = 0) -> None:
         directory.mkdir()
         (directory / "journal").touch()
         record(directory, "start", wall=time.time())
         self.directory = directory
         self.release = release  # of the processes that start from now on
+        # Only replica 1 runs long enough to show a memory leak, so each language takes that place for some seeds.
+        self.languages = self.languages[seed % 3:] + self.languages[:seed % 3]
         self.processes: dict[str, Process] = {}
         self.stopping = threading.Event()
         self.stack = contextlib.ExitStack()
@@ -203,7 +205,7 @@ class PostgresDeployment(Deployment):
 class RedisDeployment(Deployment):
     """Two shared agents with TLS and bearer tokens, on three Redis servers with AOF."""
 
-    languages = "go", "python", "typescript"
+    languages = "go", "typescript", "python"
 
     def start_servers(self) -> None:
         self.servers = [Server(self.directory / f"redis{n}", "--appendonly", "yes", "--requirepass", "secret") for n in (1, 2, 3)]

@@ -14,9 +14,8 @@ from typing import Any
 
 from soak_checks import ALERT_WINDOW_S
 from soak_deployments import COMMAND, Deployment, Release
-from soak_history import Event, record
+from soak_history import TERM_S, Event, record
 
-TERM_S = 15
 SHORT_S, LONG_S = 5, 30  # Every lease survives a short freeze, and none survives a long one.
 LIVENESS_S = TERM_S + 2
 SHARD_OFFER_S = 2 * TERM_S / 3
@@ -141,7 +140,7 @@ class Operator:
     def pause_all(self) -> None:
         with self.event("migrate under a pause", paused_jobs=("tick",)) as event:
             self.electctl("pause", "scheduler", "--all", "--", *COMMAND, "migration", 3, 0)
-            event.vacancy_s = time.monotonic() - event.begin
+            event.vacancy_s = min(time.monotonic() - event.begin, 2 * TERM_S)  # A pause that hangs must fail the check.
 
     def reload_agents(self) -> None:
         with self.event("send SIGHUP to the agents"):

@@ -6,6 +6,7 @@ import pathlib
 import time
 from typing import Any
 
+TERM_S = 15
 LOOPS = ["scheduler", *(f"shard{i}" for i in range(8))]
 JOB_INTERVALS = {"tick": 10, "report": 60, "backup": 60}
 Line = collections.namedtuple("Line", "at host resource word token value")
@@ -76,12 +77,12 @@ class History:
         return [event for event in self.events if event.begin <= end and begin <= event.end]
 
     def gaps(self, resource: str) -> list[tuple[float, float]]:
-        """The periods without an owner. Killed or frozen work counts until its last beat."""
+        """The periods without an owner. Killed or frozen work counts until its last beat, and hung work for one more term."""
         found, since = [], self.begin
         works = [work for work in self.work[resource] if work.start < self.end]
         for work, following in zip(works, [*(work.start for work in works[1:]), self.end]):
             found.append((since, work.start))
-            since = max(since, work.end if work.end and work.end <= following else work.last_beat)
+            since = max(since, min(work.end, work.last_beat + TERM_S) if work.end and work.end <= following else work.last_beat)
         return [(begin, end) for begin, end in [*found, (since, self.end)] if begin < end]
 
     def format_time(self, at: float) -> str:
