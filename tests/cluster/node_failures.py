@@ -65,6 +65,7 @@ def agents():
     kubectl("label", "namespace", "default", "pod-security.kubernetes.io/enforce-")  # The journals need hostPath.
     install_agents()
     yield pods("app.kubernetes.io/instance=elections")
+    kubectl("uncordon", *NODES)
     run("helm", "uninstall", "elections")
     wait_for(lambda: not pods("app.kubernetes.io/instance=elections"), "the agents to exit")
     kubectl("delete", "leases", "--all")
@@ -89,8 +90,7 @@ def leaders(agents, apply, tmp_path, node):
     for election in ELECTIONS:
         roll_out(election)
     observe()
-    yield {election: journal(election)[0][1] for election in ELECTIONS}
-    kubectl("uncordon", node)
+    return {election: journal(election)[0][1] for election in ELECTIONS}
 
 
 def observe():
