@@ -34,7 +34,7 @@ class Deployment:
         self.install({"server.crt": "server.crt", "server.key": "server.key", "server-cas": "ca.crt", "client-cas": "ca.crt",
                       "tls.crt": "worker.crt", "tls.key": "worker.key"})
         # `fixed` is for the clients that need a restart to change their token.
-        self.callers = Callers(self.home / "tokens", old="candidate *", new="candidate *", fixed="admin *")
+        self.callers = Callers(self.home / "tokens", old="candidate *", new="candidate *", fixed="candidate *", admin="admin *")
         self.callers.write("new")
         (self.home / "bearer").write_text(self.callers.tokens["old"])
         rig.cluster(1)
@@ -103,7 +103,7 @@ def rotate_token(deployment):
 
 def switch_sites(deployment):
     def set_state(agent, state):
-        assert deployment.electctl(agent.url, "control", "set-status", state).ended() == 0
+        assert deployment.electctl(agent.url, "control", "set-status", state, caller="admin").ended() == 0
 
     east, west = deployment.agents
     set_state(west, "standby")

@@ -22,6 +22,12 @@ pytestmark = [pytest.mark.thorough, pytest.mark.timed]
 TERM_MS = 15000
 
 
+def resign(rig, leader):
+    token = rig.lease()["token"]
+    leader.close()
+    assert (rig.lease() or {}).get("token") != token, "the leader has left its lease to expire"
+
+
 class Library:
     """A process for each role, so that no role benefits from another's connections."""
 
@@ -61,7 +67,7 @@ class Library:
     def fail_over(self):
         value = str(time.time_ns())
         ask(self.leader, f"write_checkpoint {value}", "written")
-        self.leader.close()
+        resign(self.rig, self.leader)
         assert self.leader.expect("canceled")["reason"] == "closed"
         token = self.follower.expect("started")["token"]
         assert ask(self.follower, "read_checkpoint", "checkpoint")["value"] == value
@@ -114,7 +120,7 @@ class CProgram:
 
     def fail_over(self):
         assert not self.leader.all("canceled") and not self.follower.all("started")
-        self.leader.close()
+        resign(self.deployment.rig, self.leader)
         self.follower.wait_for(self.follower.works, "the follower to lead")
         if self.client == "electctl":
             token = self.deployment.rig.lease()["token"]
