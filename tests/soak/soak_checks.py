@@ -13,7 +13,8 @@ from soak_history import JOB_INTERVALS, LOOPS, History
 SLACK_S = 1.5  # for one beat, and for scheduling delays
 RUN_S = 10  # longer than any run of a job
 ALERT_WINDOW_S = 630  # the longest range in the alert rules, a scrape and an evaluation
-GROWTH_LIFE_S = {"kB": 2400, "descriptors": 1200}  # a younger process may still be warming up
+GROWTH_LIFE_S = 1200  # a younger process has too few samples
+STEADY_LIFE_S = 2400  # the memory of a younger process may rise in each quarter while it warms up
 Findings = Iterator[tuple[float, str]]
 
 
@@ -79,23 +80,24 @@ def check_observers(history: History) -> Findings:
                     yield event.end, f"observer on {host} has the fencing token {token}, but {leader} leads"
 
 
-def usage_medians(history: History) -> Iterator[tuple[str, str, list[int]]]:
-    """Yields the median usage in each quarter of the life of a long-lived process. A burst or an outage does not change it."""
+def usage_medians(history: History) -> Iterator[tuple[str, float, str, list[int]]]:
+    """Yields the age of each long-lived process, and its median usage in each quarter, which a burst or an outage does not change."""
     lives = collections.defaultdict(list)
     for sample in history.records["usage"]:
         lives[sample["name"], sample["pid"]].append(sample)
     for (name, _), life in lives.items():
-        for unit, seconds in GROWTH_LIFE_S.items():
-            if life[-1]["at"] - life[0]["at"] >= seconds:
-                yield name, unit, [statistics.median_low(sample[unit] for sample in life[len(life) * i // 4:len(life) * (i + 1) // 4]) for i in range(4)]
+        if (age := life[-1]["at"] - life[0]["at"]) >= GROWTH_LIFE_S:
+            for unit in "kB", "descriptors":
+                yield name, age, unit, [statistics.median_low(sample[unit] for sample in life[len(life) * i // 4:len(life) * (i + 1) // 4]) for i in range(4)]
 
 
 def check_growth(history: History) -> Findings:
-    for name, unit, (first, second, third, last) in usage_medians(history):
-        step = max(512, second / 20) if unit == "kB" else 2
+    for name, age, unit, (first, second, third, last) in usage_medians(history):
+        step, factor = (max(512, second / 20), 2) if unit == "kB" else (2, 1.5)
+        keeps_rising = min(third - second, last - third) > step and (unit != "kB" or age >= STEADY_LIFE_S)
         # A leak that events cause stops in the final quiet period, so the total is limited too. It leaves room for warm-up,
         # and for clients that move between agents.
-        if min(third - second, last - third) > step or last > 1.5 * first + step:
+        if keeps_rising or last > factor * first + step:
             yield history.end, f"growth of {name}: {first}, {second}, {third} and {last} {unit}"
 
 
@@ -147,7 +149,7 @@ def print_events(history: History) -> None:
         print(f"{history.format_time(event.begin):>6}  {event.title:<36} {event.vacancy_s:9.1f} s {longest[0]:9.1f} s {max(longest[1:]):8.1f} s"
               f" {owners:11} {warnings:9}")
     print(f"{sum(len(history.work[name]) for name in LOOPS)} leaderships, {sum(len(history.work[name]) for name in JOB_INTERVALS)} runs")
-    for name, unit, medians in usage_medians(history):
+    for name, _, unit, medians in usage_medians(history):
         print(f"{name}: {', '.join(map(str, medians))} {unit}")
 
 
@@ -159,7 +161,7 @@ def report(directories: list[pathlib.Path]) -> int:
         print_events(history := History(directory))
         for check in CHECKS:
             findings = sorted(check(history))
-            is_skipped = check is check_growth and all(unit != "kB" for _, unit, _ in usage_medians(history))
+            is_skipped = check is check_growth and not any(usage_medians(history))
             results["failed" if findings else "skipped" if is_skipped else "passed"] += 1
             for at, text in findings:
                 print(f"FAILED at {history.format_time(at)}: {text}")

@@ -31,7 +31,7 @@ def write_history(directory, add=(), drop="none", successor_at=115, effects=None
     for event in Event("quiet", 1, 99), Event("fault", 100, 150, vacancy_s=15, **effects or {}), Event(last_event, 150, END):
         record(directory, "event", event=dataclasses.asdict(event))
     for at in range(10, END, 20):
-        record(directory, "usage", at=at, name=process, pid=1, **{"kB": 5000, "descriptors": 20, **usage(at)})
+        record(directory, "usage", at=at, name=process, **{"pid": 1, "kB": 5000, "descriptors": 20, **usage(at)})
         if alerts(at) is not None:
             record(directory, "alerts", at=at, states=alerts(at))
     for fields in records:
@@ -68,10 +68,12 @@ ROWS = {
     "memory leak": ({"usage": lambda at: {"kB": 5000 + 2 * at}}, "growth of agent"),
     "descriptor leak": ({"usage": lambda at: {"descriptors": 20 + at // 100}}, "growth of agent"),
     "slow memory leak": ({"usage": lambda at: {"kB": 5000 + at}}, "growth of agent"),
-    "memory that events leak": ({"usage": lambda at: {"kB": 5000 + 2000 * (at > 700) + 2000 * (at > 1400)}}, "growth of agent"),
+    "memory that events leak": ({"usage": lambda at: {"kB": 5000 + 3000 * (at > 700) + 3000 * (at > 1400)}}, "growth of agent"),
     "descriptors that events leak": ({"usage": lambda at: {"descriptors": 20 + 10 * (at > 700) + 10 * (at > 1400)}}, "growth of agent"),
     "clients that move": ({"usage": lambda at: {"descriptors": 34 if at < 1900 else 50}}, None),
     "warm-up": ({"usage": lambda at: {"kB": 5000 + 2 * min(at, 1600)}}, None),
+    "warm-up of a young process": ({"usage": lambda at: {"pid": at // 1300, "kB": 5000 + 2 * (at % 1300)}}, None),
+    "leak in a young process": ({"usage": lambda at: {"pid": at // 1300, "kB": 5000 + 10 * (at % 1300)}}, "growth of agent"),
     "outages": ({"usage": lambda at: {"descriptors": {410: 4, 810: 10}.get(at, 20)}}, None),
     "bursts": ({"usage": lambda at: {"descriptors": 20 + at * (at % 100 == 10)}}, None),
     "new alert": ({"alerts": lambda at: {"A": "firing"} if at == 210 else {}}, "alert in a quiet period"),
