@@ -23,9 +23,9 @@ TERM_MS = 15000
 
 
 def resign(rig, leader):
-    token = rig.lease()["token"]
+    token, expiry, _ = read_leases(rig.agent, ["job"])["job"]
     leader.close()
-    assert (rig.lease() or {}).get("token") != token, "the leader has left its lease to expire"
+    assert (rig.lease() or {}).get("token") != token and time.monotonic() < expiry, "the leader has left its lease to expire"
 
 
 class Library:
