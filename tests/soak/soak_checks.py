@@ -93,11 +93,12 @@ def usage_medians(history: History) -> Iterator[tuple[str, float, str, list[int]
 
 def check_growth(history: History) -> Findings:
     for name, age, unit, (first, second, third, last) in usage_medians(history):
-        step, factor = (max(512, second / 20), 2) if unit == "kB" else (2, 1.5)
-        keeps_rising = min(third - second, last - third) > step and (unit != "kB" or age >= STEADY_LIFE_S)
+        step = max(512, second / 20) if unit == "kB" else 2
+        is_steady = unit != "kB" or age >= STEADY_LIFE_S
+        keeps_rising = is_steady and min(third - second, last - third) > step
         # A leak that events cause stops in the final quiet period, so the total is limited too. It leaves room for warm-up,
         # and for clients that move between agents.
-        if keeps_rising or last > factor * first + step:
+        if keeps_rising or last > (1.5 if is_steady else 2) * first + step:
             yield history.end, f"growth of {name}: {first}, {second}, {third} and {last} {unit}"
 
 

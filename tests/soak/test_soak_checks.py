@@ -68,7 +68,7 @@ ROWS = {
     "memory leak": ({"usage": lambda at: {"kB": 5000 + 2 * at}}, "growth of agent"),
     "descriptor leak": ({"usage": lambda at: {"descriptors": 20 + at // 100}}, "growth of agent"),
     "slow memory leak": ({"usage": lambda at: {"kB": 5000 + at}}, "growth of agent"),
-    "memory that events leak": ({"usage": lambda at: {"kB": 5000 + 3000 * (at > 700) + 3000 * (at > 1400)}}, "growth of agent"),
+    "memory that events leak": ({"usage": lambda at: {"kB": 5000 + 2000 * (at > 700) + 2000 * (at > 1400)}}, "growth of agent"),
     "descriptors that events leak": ({"usage": lambda at: {"descriptors": 20 + 10 * (at > 700) + 10 * (at > 1400)}}, "growth of agent"),
     "clients that move": ({"usage": lambda at: {"descriptors": 34 if at < 1900 else 50}}, None),
     "warm-up": ({"usage": lambda at: {"kB": 5000 + 2 * min(at, 1600)}}, None),
