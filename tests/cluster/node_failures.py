@@ -1,4 +1,5 @@
 """A drain, a power loss and a partition of the node that has the leaders and one agent. `make test-cluster` runs this file."""
+import concurrent.futures
 import datetime
 import itertools
 import pathlib
@@ -115,12 +116,17 @@ def assert_no_overlap(election, since=0):
 
 @pytest.mark.parametrize("node", ["node1"])
 def test_the_leaders_of_a_drained_node_are_replaced(leaders, node):
-    kubectl("drain", node, "--delete-emptydir-data")
+    with concurrent.futures.ThreadPoolExecutor() as executor:
+        drain = executor.submit(kubectl, "drain", node, "--delete-emptydir-data")
+        # An owner keeps its Lease until the kubelet reports the end of the pod, which can be long after its last work.
+        wait_for(lambda: drain.done() or not get("pod", leaders["owner"]), "the owner's pod to be gone")
+        gone = now()
+        drain.result()
     observe()
     for election in ELECTIONS:
-        gap = takeover_time(election, leaders) - last_work_time(election, leaders)
-        print(f"\n{election}: a new leader after {gap:.1f} s", end="")
-        assert 0 <= gap < (OWNER_POLL_S + SLACK_S if election == "owner" else EARLIEST_EXPIRY_S), election
+        takeover, stopped = takeover_time(election, leaders), last_work_time(election, leaders)
+        print(f"\n{election}: a new leader after {takeover - stopped:.1f} s", end="")
+        assert stopped <= takeover < (gone + OWNER_POLL_S + SLACK_S if election == "owner" else stopped + EARLIEST_EXPIRY_S), election
         assert_no_overlap(election)
 
 
