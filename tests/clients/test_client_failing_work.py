@@ -112,18 +112,20 @@ def test_a_member_whose_work_keeps_failing_yields_its_shards(results, variant, s
     results[variant, seconds_to_fail].result()
 
 
-@pytest.mark.parametrize("start", ['Election("job").supervise(work)', 'Shards("job", 1).supervise(lambda _, lease: work(lease))'])
-def test_python_restarts_work_with_fresh_thread_local_state(bare_rig, start):
+@pytest.mark.parametrize("candidate", ['Election("job")', 'Shards("job", 1)'])
+def test_python_restarts_work_with_fresh_thread_local_state(bare_rig, candidate):
     program = python_program(bare_rig, f"""
         local, seen = threading.local(), queue.Queue()
 
-        def work(lease):
+        def work(*_):
             seen.put(vars(local).copy())
             local.connection = "broken"
             raise ConnectionError
 
-        {start}
-        assert [seen.get(), seen.get()] == [{{}}, {{}}]
+        # Close before the exit, because Python 3.11.2 can crash if a thread starts during it (CPython issue 108987).
+        with {candidate} as candidate:
+            candidate.supervise(work)
+            assert [seen.get(), seen.get()] == [{{}}, {{}}]
     """)
     assert program.ended() == 0, program.output
 
