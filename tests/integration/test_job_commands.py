@@ -176,6 +176,7 @@ def test_all_pauses_the_idle_jobs_of_one_kind_first(site):
     assert code == NO and "nothing was changed" in err
     pause = site.start("jobs", "pause", "--all", "--for=2d")
     printed(pause, "busy: waiting")
+    printed(pause, "idle is paused")
     assert site.show("idle")["state"] == "paused"
     site.write("busy")
     assert pause.ended() == NO and "upgrade" in pause.output
