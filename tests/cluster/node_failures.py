@@ -108,6 +108,11 @@ def last_work_time(election, leaders):
     return max(at for at, pod in journal(election) if pod == leaders[election])
 
 
+def has_ended(name):
+    pod = get("pod", name)
+    return not pod or pod["status"]["phase"] in ("Succeeded", "Failed")
+
+
 def assert_no_overlap(election, since=0):
     """Overlapping pods would alternate with each unit of work."""
     turns = [pod for pod, _ in itertools.groupby(pod for at, pod in journal(election) if at > since)]
@@ -119,14 +124,14 @@ def test_the_leaders_of_a_drained_node_are_replaced(leaders, node):
     with concurrent.futures.ThreadPoolExecutor() as executor:
         drain = executor.submit(kubectl, "drain", node, "--delete-emptydir-data")
         # An owner keeps its Lease until the kubelet reports the end of the pod, which can be long after its last work.
-        wait_for(lambda: drain.done() or not get("pod", leaders["owner"]), "the owner's pod to be gone")
-        gone = now()
+        wait_for(lambda: drain.done() or has_ended(leaders["owner"]), "the end of the owner's pod")
+        ended = now()
         drain.result()
     observe()
     for election in ELECTIONS:
         takeover, stopped = takeover_time(election, leaders), last_work_time(election, leaders)
         print(f"\n{election}: a new leader after {takeover - stopped:.1f} s", end="")
-        assert stopped <= takeover < (gone + OWNER_POLL_S + SLACK_S if election == "owner" else stopped + EARLIEST_EXPIRY_S), election
+        assert stopped <= takeover < (ended + OWNER_POLL_S + SLACK_S if election == "owner" else stopped + EARLIEST_EXPIRY_S), election
         assert_no_overlap(election)
 
 
