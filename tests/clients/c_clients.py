@@ -16,6 +16,7 @@ from harness.preload import preload_path
 from harness.program import BUILD, SANITIZER, Program
 
 C_CLIENTS = ("libelection", "electctl", "sidecar")
+PROGRAMS = {"libelection": "tests/unit/client/election_rig", "electctl": "electctl", "sidecar": "elector"}
 # `read` waits without a child process. The lines have the format of election_rig's.
 WORK = 'trap "echo - over; echo - stopped; exit" TERM; echo - start $ELECTION_TOKEN; read line'
 EVENTS = {"start": "started", "over": "canceled", "stopped": "stopped"}
@@ -29,21 +30,25 @@ def faulty_host_environment() -> dict[str, str]:
 
 
 class CClient(Program):
-    """`where` lists agents, or is a store's URL for electctl. The sidecar does not report its fencing token."""
+    """`where` lists agents, or is a store's URL for electctl. The sidecar does not report its fencing token.
 
-    def __init__(self, client: str, where: str, name: str = "a", term_ms: int = 15000, arguments: Sequence[str] = (), **options: Any) -> None:
+    `program` replaces the one of the build under test.
+    """
+
+    def __init__(self, client: str, where: str, name: str = "a", term_ms: int = 15000, arguments: Sequence[str] = (), election: str = "job",
+                 program: os.PathLike[str] | str | None = None, env: dict[str, str] | None = None, **options: Any) -> None:
         super().__init__()
         self.name = client
         self.events: list[dict[str, Any]] = []
         port = free_port()
         commands: dict[str, list[object]] = {
-            "libelection": [BUILD / "tests/unit/client/election_rig", where, "job", name, "by=agent", f"ttl={term_ms}", *arguments],
-            "electctl": [BUILD / "electctl", "run", "job", "--host" if where.startswith("http") else "--store", where, "--restart", "--verbose",
+            "libelection": [where, election, name, "by=agent", f"ttl={term_ms}", *arguments],
+            "electctl": ["run", election, "--host" if where.startswith("http") else "--store", where, "--restart", "--verbose",
                          f"--term={term_ms}ms", *arguments, "--", "sh", "-c", WORK],
-            "sidecar": [BUILD / "elector", "--backend=agent", f"--agent={where}", "--election=job", f"--pod-name={name}", f"--http=127.0.0.1:{port}",
+            "sidecar": ["--backend=agent", f"--agent={where}", f"--election={election}", f"--pod-name={name}", f"--http=127.0.0.1:{port}",
                         "--probe-address=0", "--metrics-address=0", f"--lease-duration={term_ms}ms", *arguments],
         }
-        self.run(*commands[client], stdin=subprocess.PIPE, env={**os.environ, **faulty_host_environment()}, **options)
+        self.run(program or BUILD / PROGRAMS[client], *commands[client], stdin=subprocess.PIPE, env=env or {**os.environ, **faulty_host_environment()}, **options)
         self.follower = threading.Thread(target=self.follow, args=(port, name), daemon=True)
         if client == "sidecar":
             self.follower.start()
