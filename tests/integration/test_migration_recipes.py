@@ -8,7 +8,10 @@ import sys
 import pytest
 
 from harness.electctl import Electctl
+from harness.pairs import postgres_for
+from harness.postgres import program
 from harness.previous import ROOT
+from harness.procedures import section
 from harness.program import BUILD, wait_for
 from harness.transcript import steps
 from test_docs import blocks
@@ -20,6 +23,10 @@ pytestmark = [pytest.mark.timed, pytest.mark.thorough]
 PAGE = "docs/operations/runbooks.md"
 [STEP] = steps(PAGE, "Migrate the schema")
 [ENTRY_POINT] = blocks(PAGE, "sh")
+TEXT = section("operations/runbooks.md", "Migrate the schema")
+EXEC = (BUILD / "election-agent", "exec", "--admin.port=none", "--")
+PREFIX = "election.ela"
+OPERATOR = re.findall(r"(\w+)=", steps(PAGE, "Connect and check")[0].command)  # the variables that the page exports
 # If the file `long-job` exists at startup, the service also has a job, which runs until that file is deleted.
 APP = f"""#!{sys.executable} -B
 import os, signal, time
@@ -60,8 +67,10 @@ class Service:
             (directory / name).write_text(text)
             (directory / name).chmod(0o755)
 
-    def run(self, script, launcher=(BUILD / "election-agent", "exec", "--admin.port=none", "--")):
-        return self.launch(*launcher, "sh", "-c", f'cd "$0"; {script}', self.directory, EA_STORE=self.url, ELECTCTL_STORE=self.url,
+    def run(self, script, launcher=EXEC, variables=("EA_STORE", "EA_KEY_PREFIX")):
+        """By default, runs the script as a replica."""
+        env = {name: self.url if name.endswith("STORE") else PREFIX for name in variables}
+        return self.launch(*launcher, "sh", "-c", f'cd "$0"; {script}', self.directory, **env,
                            PATH=f"{BUILD}:{os.environ['PATH']}", PYTHONPATH=str(ROOT / "clients/python/src"))
 
     def deploy(self):
@@ -79,7 +88,7 @@ class Service:
         return (self.directory / "journal").read_text().split()
 
     def wait_for_work(self):
-        wait_for(lambda: [step for step in self.journal() if "job" not in step][-1] == "+work", "the work", 30)
+        wait_for(lambda: [step for step in self.journal() if "job" not in step][-1:] == ["+work"], "the work", 30)
 
 
 @pytest.fixture(params=["postgres", "redis"])
@@ -93,13 +102,37 @@ def test_the_step_needs_exec_only_in_the_first_deployment(service):
         step.write_line("")
         assert step.ended() == 0, step.output
 
-    assert service.run(STEP.command, launcher=()).ended() == REJECTED
-    migrate()
+    assert service.run(STEP.command, launcher=(), variables=OPERATOR).ended() == REJECTED
+    migrate(variables=OPERATOR + re.findall(r"`(EA_\w+)`", TEXT))
     service.run("exec ./app")
     service.wait_for_work()
-    migrate(launcher=())
+    migrate(launcher=(), variables=OPERATOR)
     service.wait_for_work()
     assert service.journal() == "+migration -migration +work -work +migration -migration +work".split()
+
+
+def test_the_time_limit_cancels_the_migrations_statement(request, tmp_path):
+    def statements():
+        return database.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
+
+    database = postgres_for(request)
+    if int(database.sql("SHOW server_version_num")) < 140000:
+        pytest.skip("the setting requires PostgreSQL 14")
+    database.sql("CREATE TABLE orders AS SELECT 1 AS id", user="app")
+    service = Service(tmp_path, database.url(), request.getfixturevalue("start"))
+    settings = "".join(f"{command};\n" for command in re.findall(r"`(SET [^`]+)`", TEXT))
+    (tmp_path / "migration.sql").write_text(f"{settings}UPDATE orders SET id = 2 FROM pg_sleep(3600);\n")
+    (tmp_path / "migrate").write_text(f"#!/bin/sh\necho $PPID >timeout.pid\nexec {program('psql')} -X {database.url()} -f migration.sql\n")
+    service.run("exec ./app")
+    service.wait_for_work()
+    step = service.run(STEP.command, launcher=(), variables=OPERATOR)
+    step.wait_for(lambda: statements() == "1", "the statement", 60)
+    os.kill(int((tmp_path / "timeout.pid").read_text()), signal.SIGALRM)  # as when the limit expires
+    assert step.ended() == 124, step.output
+    wait_for(lambda: statements() == "0", "the statement to be canceled")
+    service.wait_for_work()
+    database.shut_down()
+    assert database.start().sql("SELECT id FROM orders") == "1"
 
 
 def test_the_entry_point_migrates_in_first_rolling_stopped_and_canceled_deployments(service):
@@ -143,7 +176,8 @@ def test_a_long_job_delays_only_a_start_that_migrates(service):
     before = service.journal()
     shows(service.run(ENTRY_POINT), "serving")
     migrating = service.deploy()
-    migrating.wait_for(lambda: "pause@" in Electctl().run("elect", "info", "report", "--store", service.url, host="none")[1], "the pause", 60)
+    migrating.wait_for(lambda: "pause@" in Electctl().run("elect", "info", "report", "--store", service.url, host="none",
+                                                          ELECTCTL_KEY_PREFIX=PREFIX)[1], "the pause", 60)
     assert service.journal() == before
 
     (service.directory / "long-job").unlink()

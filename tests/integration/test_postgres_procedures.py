@@ -6,11 +6,11 @@ import subprocess
 import pytest
 
 from harness.electctl import Electctl
-from harness.postgres import PgBouncer, Postgres, program
+from harness.postgres import PASSWORD, PgBouncer, Postgres, program
 from harness.procedures import LONG_TERMS, Leader, quoted, section, steps
 from harness.program import Program, wait_for
 from harness.redis_setup import managed  # noqa: F401
-from harness.rest_calls import says
+from harness.rest_calls import campaign, says
 
 pytestmark = pytest.mark.thorough
 PAGE = "stores/postgresql.md"
@@ -37,16 +37,20 @@ def setup_script(prefix):
     return Electctl().run("store", "schema", "app", prefix)[1]
 
 
-def test_the_agents_pool_leaves_the_applications_sessions_separate(agents, database, managed, request):
-    server = database()
-    pooler = managed(PgBouncer(server, pool_mode="session", admin_users="app")).start()
+def add_the_agents_pool(pooler, server, admin="app"):
     recipe = re.search(r"```ini\n(.*?)```", section(PAGE, "PgBouncer and other poolers"), re.S)[1]
     merged = configparser.ConfigParser()
     merged.read(pooler.directory / "pgbouncer.ini")
     merged.read_string(recipe.replace("host=db", f"host=127.0.0.1 port={server.port}"))
     with open(pooler.directory / "pgbouncer.ini", "w") as file:
         merged.write(file)
-    pooler.sql("RELOAD", "pgbouncer", "app")
+    pooler.sql("RELOAD", "pgbouncer", admin)
+
+
+def test_the_agents_pool_leaves_the_applications_sessions_separate(agents, database, managed, request):
+    server = database()
+    pooler = managed(PgBouncer(server, pool_mode="session", admin_users="app")).start()
+    add_the_agents_pool(pooler, server)
 
     def takes_lock():
         session = Program().run(program("psql"), "-XqAt", pooler.url(), stdin=subprocess.PIPE)
@@ -61,6 +65,42 @@ def test_the_agents_pool_leaves_the_applications_sessions_separate(agents, datab
     for agent in fleet:
         leader.check(agent)
     assert [takes_lock(), takes_lock()] == ["t", "f"]
+
+
+def test_the_agents_pool_keeps_the_poolers_monitoring_user(database, managed):
+    server = database()
+    pooler = managed(PgBouncer(server, admin_users="admin", stats_users="monitor"))
+    pooler.write("users", "".join(f'"{user}" "{PASSWORD}"\n' for user in ("app", "admin", "monitor")))
+    add_the_agents_pool(pooler.start(), server, "admin")
+    assert "election" in pooler.sql("SHOW DATABASES", "pgbouncer", "monitor")
+
+    def doctor():
+        return Electctl().run("doctor", "--store", pooler.url("election"), host="none")[1]
+
+    advice = "add this role to stats_users"
+    assert advice in doctor()
+    pooler.write("pgbouncer.ini", (pooler.directory / "pgbouncer.ini").read_text().replace("stats_users = monitor", "stats_users = monitor, app"))
+    restart(server, pooler)
+    assert advice not in doctor() and "election" in pooler.sql("SHOW DATABASES", "pgbouncer", "monitor")
+
+
+def test_agents_behind_a_pooler_resume_after_a_read_only_period(agents, database, managed):
+    server = database()
+    pooler = managed(PgBouncer(server, admin_users="app")).start()
+    add_the_agents_pool(pooler, server)
+    agent = agents(STORE=pooler.url("election"), **SETTINGS).start()
+    leader = Leader(agent)
+    server.sql("ALTER DATABASE app SET default_transaction_read_only = on", "postgres")
+    server.sql("SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE datname = 'app'", "postgres")
+    agent.wait_for(lambda: campaign(agent, "other", "a")[0] != 200 and says(agent, "session is read-only"), "the message")
+    server.sql("ALTER DATABASE app RESET default_transaction_read_only", "postgres")
+    assert pooler.sql("SHOW transaction_read_only", "election", "app") == "on"
+
+    [row] = [line for line in section(PAGE, "Troubleshooting").splitlines() if line.startswith("| `session is read-only`")]
+    pooler.sql(quoted(row)[1], "pgbouncer", "app")
+    leader.check(agent)
+    restart(server, pooler)
+    leader.check(agent)
 
 
 def test_logical_replication_resumes_after_the_tables_have_moved(agents, database):
@@ -87,7 +127,7 @@ def test_logical_replication_resumes_after_the_tables_have_moved(agents, databas
             subscriber.sql(statements, user="app")
     replicate(2)
     agent.stop()
-    agent.settings["KEY_PREFIX"] = "election.ela"
+    [agent.settings["KEY_PREFIX"]] = quoted(steps(PAGE, "Moving the tables")[-1])
     agent.start()
     restart(publisher, subscriber)
     leader.check(agent)
