@@ -36,7 +36,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--candidate", default=CURRENT, help="the clients to compare with it; the agents are always this checkout's (default: %(default)s)")
     parser.add_argument("--clients", nargs="+", choices=CLIENTS, default=list(CLIENTS), metavar="CLIENT", help=f"default: {' '.join(CLIENTS)}")
     parser.add_argument("--paths", nargs="+", choices=PATHS, default=list(PATHS), metavar="PATH", help="default: all")
-    parser.add_argument("--outages", nargs="+", type=float, metavar="SECONDS", help="default: up to 9 s, in proportion to the term")
+    parser.add_argument("--outages", nargs="+", type=float, metavar="SECONDS", help="default: up to 11 s, in proportion to the term")
     parser.add_argument("--term", type=int, default=TERM, metavar="SECONDS", help="at least 10 (default: %(default)s)")
     parser.add_argument("--leaders", type=int, default=3, help="for each build, client and path, except tls (default: %(default)s)")
     parser.add_argument("--at-once", type=int, default=170, help="the most leaders that run together, except on tls (default: %(default)s, for two cores)")
@@ -111,6 +111,7 @@ def compare(options: argparse.Namespace) -> bool:
 def main() -> int:
     options = parse_options()
     os.environ["PATH"] += ":/usr/sbin"  # for HAProxy
+    os.environ.pop("EA_TEST_PREVIOUS", None)  # It would give every release the same programs.
     for number in signal.SIGTERM, signal.SIGHUP:
         if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
             signal.signal(number, signal.default_int_handler)

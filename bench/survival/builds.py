@@ -9,14 +9,20 @@ CURRENT = "current"
 CLIENTS = (*sdk.LANGUAGES, "libelection", "electctl", "sidecar")
 
 
+def resolve(name: str) -> str:
+    """Builds are cached by commit, so a name such as HEAD must not stand for one."""
+    previous.require_commit(name := previous.COMMITS.get(name, name))
+    commit = previous.git("rev-parse", f"{name}^{{commit}}", check=True).decode().strip()
+    return next((known for known in previous.COMMITS.values() if commit.startswith(known)), commit)
+
+
 class Build:
     """`name` is CURRENT, a name in tests/builds.txt, or a commit."""
 
     def __init__(self, name: str, clients: list[str]) -> None:
-        self.name, self.commit = name, None if name == CURRENT else previous.COMMITS.get(name, name)
+        self.commit = None if name == CURRENT else resolve(name)
         self.directory, self.checkout = BUILD, previous.ROOT
         if self.commit:
-            previous.require_commit(self.commit)
             with previous.locked_build(self.commit) as directory:
                 self.directory, self.checkout = directory, directory.parent
         self.commands = {client: self.build(client) for client in clients}

@@ -17,6 +17,7 @@ from survival.verdicts import Result, Results, Tally, Trial, rejection
 SECURE_LEADERS = 140  # of both builds together
 TRIES = 3
 PROBE_S = 0.1
+CHECK_INTERVAL_S = 2
 
 
 class Overloaded(Exception):
@@ -70,7 +71,7 @@ class Rounds:
         if not reason:
             return results
         if tries == 1:
-            raise Overloaded(f"{TRIES} rounds in a row were rejected, the last because {reason}; stop other programs, or lower --at-once")
+            raise Overloaded(f"{TRIES} rounds in a row were rejected, the last because {reason}; stop other programs, or lower --at-once (not for tls)")
         # The round itself may have been too much for the machine.
         parts = [trials] if PATHS[trials[0].path].is_secure or len(trials) == 1 else [trials[::2], trials[1::2]]
         return {trial: result for part in parts for trial, result in self.run_until_valid(part, count, tries - 1).items()}
@@ -83,6 +84,7 @@ class Rounds:
             entries = self.start_processes(trials, count, balancer)
             stack.callback(self.leaders.end_round)
             stack.callback(balancer.lost.close)  # ends the hanging connections, which would delay the leaders' shutdown
+            time.sleep(random.uniform(0, CHECK_INTERVAL_S))  # Otherwise every outage would begin at the same point between two health checks.
             cut, delay_s = time.monotonic() + entries[0].head_start, 0.0
             for entry in entries:
                 sleep_until(cut - entry.head_start)
