@@ -1,6 +1,7 @@
 """Store outages behind one address, where a new connection may be worse than the one that a C client already has."""
 import contextlib
 import dataclasses
+import hashlib
 import http.client
 import os
 import pathlib
@@ -273,3 +274,33 @@ def test_a_job_keeps_its_connection_while_its_token_is_at_the_connection_limit(d
     (tmp_path / "finish").touch()
     statuses = [job.ended_within(4 * TERM_S), start_job(own).ended_within(4 * TERM_S)]
     assert (tmp_path / "runs").read_text() == "run\n" and statuses == [0, 0], job.output
+
+
+@pytest.mark.thorough
+@every_client
+@pytest.mark.parametrize("stale_rule", [None, "observer *"], ids=["401", "403"])
+def test_a_leader_leaves_the_only_agent_that_rejects_its_token(deployment: Deployment, candidate: Start, clock: Clock, client: str,  # noqa: F811
+                                                               stale_rule: str | None, tmp_path: pathlib.Path) -> None:
+    """A change of the tokens file has reached only one host."""
+    url, token = deployment.redis().url, "ea_secret"
+
+    def write_rule(index: int, rule: str | None) -> pathlib.Path:
+        (fresh := tmp_path / "fresh").write_text(f"{hashlib.sha256(token.encode()).hexdigest()} {rule}\n" if rule else "# no callers\n")
+        return fresh.rename(tmp_path / f"tokens-{index}")
+
+    def status(agent: Agent) -> int:
+        return agent.http("POST", "/election/other", {"candidate": "a", "term": 1000}, {"authorization": f"Bearer {token}"})[0]
+
+    agents = [deployment.agent(url, AUTH_TOKENS_FILE=write_rule(index, "candidate *")) for index in range(2)]
+    balancer = deployment.balancer(agents[0].http_port)
+    (bearer := tmp_path / "bearer").write_text(token)
+    argument = {"libelection": f"token={token}", "electctl": f"--bearer={token}", "sidecar": f"--bearer-file={bearer}"}[client]
+    leader = Leader(clock, candidate(client, balancer.url, term_ms=TERM_S * 1000, arguments=[argument]), balancer)
+    leader.wait_for(leader.client.works, "the work")
+    for stale, current in (0, 1), (1, 0):
+        write_rule(current, "candidate *")
+        leader.wait_for(lambda: status(agents[current]) == 200, "the other agent to accept the token")
+        balancer.switch_to(agents[current])
+        write_rule(stale, stale_rule)
+        since = len(balancer.renewals)
+        leader.wait_for(lambda: Renewal(agents[current].http_port, 200) in balancer.renewals[since:], "a renewal at the other agent")
