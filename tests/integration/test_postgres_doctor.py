@@ -103,8 +103,9 @@ def test_logged_epoch_on_a_primary_that_has_lost_its_standby(patroni):
         assert warning not in problems(url)
 
 
-@pytest.mark.parametrize("term_s, outage_s", [(3, 0), (15, 5), (64, 30)])
-def test_the_survivable_outage_leaves_time_to_reconnect(postgres: Postgres, database: str, url: str, term_s: int, outage_s: int) -> None:  # noqa: F811
+@pytest.mark.parametrize("term_s, effect", [
+    (1, "can stop in any restart or failover"), (5, "can stop in any restart or failover"),
+    *((term_s, f"survive a restart or failover of up to {outage_s} s") for term_s, outage_s in [(6, 1), (15, 5), (64, 30)])])
+def test_the_survivable_outage_leaves_time_to_reconnect(postgres: Postgres, database: str, url: str, term_s: int, effect: str) -> None:  # noqa: F811
     postgres.sql(f"""UPDATE ela_records SET value = regexp_replace(value, '"term":\\d+', '"term":{term_s * 1000}')""", database)
-    assert (f"ok: leaders with a term of {term_s} s survive a restart or failover of up to {outage_s} s; for a failover of 30 s, use a term of 64 s"
-            in findings(url))
+    assert f"ok: leaders with a term of {term_s} s {effect}; for a failover of 30 s, use a term of 64 s" in findings(url)
