@@ -1,0 +1,65 @@
+"""The manual's health check for HAProxy, with each way in which HAProxy can reach an agent."""
+import contextlib
+import re
+import socket
+
+import pytest
+
+from harness import certificates
+from harness.faulty_link import FaultyLink
+from harness.ports import free_port
+from harness.procedures import quoted, section
+from harness.program import NotYet, Program
+from harness.redis import Server
+
+pytestmark = pytest.mark.thorough
+
+TEXT = section("operations/high-availability.md", "Load balancers and proxies")
+CONFIG = """global
+    stats socket ipv4@127.0.0.1:{stats}
+listen agents
+    mode {mode}
+    bind 127.0.0.1:{port}
+    timeout connect 1m
+    timeout client 1m
+    timeout server 1m
+{check}
+    server agent 127.0.0.1:{agent} {options}
+"""
+
+
+def last_check(port):
+    """Returns the HTTP status of the last health check, and whether the server is admitted."""
+    with contextlib.suppress(ConnectionRefusedError), socket.create_connection(("127.0.0.1", port), 30) as stats:
+        stats.sendall(b"show stat -1 4 -1 typed\n")
+        fields = dict(re.findall(r"^S\S+\.(check_code|status)\.\S+?:(?:str|u32):(.*)$", stats.makefile().read(), re.M))
+        return fields.get("check_code"), fields["status"].startswith("UP")
+    return None, False
+
+
+@pytest.mark.parametrize("mode, options, uses_tls", [
+    ("tcp", "", False), ("http", "", False), ("http", "proto h2", False), ("tcp", "", True), ("http", "ssl", True), ("http", "ssl alpn h2 proto h2", True)])
+def test_haproxy_readmits_an_agent_with_its_first_successful_check(agents, tmp_path, mode, options, uses_tls):
+    settings = {}
+    if uses_tls:
+        certificates.make(tmp_path, "IP:127.0.0.1")
+        settings = {"TLS_CERT": tmp_path / "server.crt", "TLS_KEY": tmp_path / "server.key"}
+        options += "".join(f" {words.replace('FILE', str(tmp_path / 'ca.crt'))}" for words in quoted(TEXT.replace("```", "")) if words.startswith("check-ssl"))
+    with contextlib.ExitStack() as stack:
+        stack.callback((redis := Server(tmp_path / "redis").start()).stop)
+        stack.callback((link := FaultyLink(redis)).stop)
+        agent, stats = agents(DRIVER="redis", REDIS_URLS=link.url, **settings), free_port()
+        agent.spawn()
+        check = re.search(r"```\n(option httpchk.*?)```", TEXT, re.S)[1]
+        (config := tmp_path / "haproxy.cfg").write_text(CONFIG.format(stats=stats, mode=mode, port=free_port(), check=check, agent=agent.http_port, options=options))
+        stack.callback((haproxy := Program().run("haproxy", "-db", "-f", config)).kill)
+
+        def wait_for_check(condition):
+            return haproxy.wait_for(lambda: found if condition(found := last_check(stats)) else NotYet(found), "a health check")
+
+        wait_for_check(lambda found: found == ("200", True))
+        for _ in range(2):
+            link.partition()
+            wait_for_check(lambda found: found == ("503", False))
+            link.heal()
+            assert wait_for_check(lambda found: found[0] == "200") == ("200", True)
