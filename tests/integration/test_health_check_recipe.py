@@ -29,22 +29,32 @@ listen agents
 
 
 def last_check(port):
-    """Returns the HTTP status of the last health check, and whether the server is admitted."""
+    """Returns the result of the last finished health check, and whether the server is admitted."""
     with contextlib.suppress(ConnectionRefusedError), socket.create_connection(("127.0.0.1", port), 30) as stats:
         stats.sendall(b"show stat -1 4 -1 typed\n")
-        fields = dict(re.findall(r"^S\S+\.(check_code|status)\.\S+?:(?:str|u32):(.*)$", stats.makefile().read(), re.M))
-        return fields.get("check_code"), fields["status"].startswith("UP")
+        fields = dict(re.findall(r"^S\S+\.(check_status|status)\.\S+?:str:(?:\* )?(.*)$", stats.makefile().read(), re.M))
+        return fields.get("check_status"), fields["status"].startswith("UP")
     return None, False
 
 
-@pytest.mark.parametrize("mode, options, uses_tls", [
-    ("tcp", "", False), ("http", "", False), ("http", "proto h2", False), ("tcp", "", True), ("http", "ssl", True), ("http", "ssl alpn h2 proto h2", True)])
-def test_haproxy_readmits_an_agent_with_its_first_successful_check(agents, tmp_path, mode, options, uses_tls):
+def recommended(keyword, file):
+    """Returns the manual's options that begin with this keyword."""
+    return next(words for words in quoted(TEXT.replace("```", "")) if words.startswith(keyword)).replace("FILE", str(file))
+
+
+@pytest.mark.parametrize("mode, options, tls", [
+    ("tcp", "", None), ("http", "", None), ("http", "proto h2", None),
+    ("tcp", "", "server"), ("http", "ssl", "server"), ("http", "ssl alpn h2 proto h2", "server"), ("tcp", "", "mutual")])
+def test_haproxy_readmits_an_agent_with_its_first_successful_check(agents, tmp_path, mode, options, tls):
     settings = {}
-    if uses_tls:
+    if tls:
         certificates.make(tmp_path, "IP:127.0.0.1")
         settings = {"TLS_CERT": tmp_path / "server.crt", "TLS_KEY": tmp_path / "server.key"}
-        options += "".join(f" {words.replace('FILE', str(tmp_path / 'ca.crt'))}" for words in quoted(TEXT.replace("```", "")) if words.startswith("check-ssl"))
+        options += " " + recommended("check-ssl", tmp_path / "ca.crt")
+    if tls == "mutual":
+        settings["TLS_CLIENT_CA"] = tmp_path / "ca.crt"
+        (identity := tmp_path / "client.pem").write_text((tmp_path / "client.crt").read_text() + (tmp_path / "client.key").read_text())
+        options += " " + recommended("crt", identity)
     with contextlib.ExitStack() as stack:
         stack.callback((redis := Server(tmp_path / "redis").start()).stop)
         stack.callback((link := FaultyLink(redis)).stop)
@@ -57,9 +67,9 @@ def test_haproxy_readmits_an_agent_with_its_first_successful_check(agents, tmp_p
         def wait_for_check(condition):
             return haproxy.wait_for(lambda: found if condition(found := last_check(stats)) else NotYet(found), "a health check")
 
-        wait_for_check(lambda found: found == ("200", True))
+        wait_for_check(lambda found: found == ("L7OK", True))
         for _ in range(2):
             link.partition()
-            wait_for_check(lambda found: found == ("503", False))
+            wait_for_check(lambda found: found == ("L7STS", False))
             link.heal()
-            assert wait_for_check(lambda found: found[0] == "200") == ("200", True)
+            assert wait_for_check(lambda found: found[0] == "L7OK") == ("L7OK", True)
