@@ -90,8 +90,9 @@ json_t *jobs_find_row(const struct ctl_job *job, const struct invocation *invoca
 static bool is_similar(const struct ctl_job *job, struct str kind, struct str name)
 {
     struct str typed = str_of(job->name);
-    return str_eq(typed, name) || (typed.n == kind.n + 1 + name.n && str_starts(typed, kind) &&
-                                   typed.p[kind.n] == '/' && str_ends(typed, name));
+    return str_eq(typed, name) ||
+           (typed.n > kind.n && typed.n - kind.n == 1 + name.n && str_starts(typed, kind) &&
+            typed.p[kind.n] == '/' && str_ends(typed, name));
 }
 
 /* Appends a word that a shell passes on unchanged. */
