@@ -10,4 +10,4 @@ resources:
   - networkpolicy.yaml
 images:
   - name: election-agent
-    newTag: 0.9.1
+    newTag: 1.0.0

@@ -7,7 +7,7 @@ spec:
     spec:
       initContainers:
         - name: elector
-          image: elector:0.9.1
+          image: elector:1.0.0
           restartPolicy: Always
           env:
             - name: ELECTOR_ELECTION
