@@ -9,7 +9,7 @@ import tempfile
 import pytest
 
 from harness.agent import BUILD, SLOW, wait_for
-from harness.previous import BUILD_1, BUILD_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, released_file
+from harness.previous import BUILD_1, BUILD_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, install_release, released_file
 from harness.terminal import Terminal
 from harness.version import VERSION
 from test_tour import ROOT
@@ -134,6 +134,27 @@ def test_a_program_that_was_built_for_a_release_runs_with_this_library(tree, red
         assert terminal.ctrl_c() == 0
     finally:
         terminal.end()
+
+
+@pytest.mark.parametrize("commit, version", [(RELEASE_0_9_1, "0.9.1")])
+def test_a_program_loads_this_library_after_an_installation_over_a_release(tmp_path, commit, version):
+    """The release's file stays in place, and ldconfig links the soname to the file with the highest version."""
+    root = tmp_path / "root"
+    install_release(commit, root)
+    (library,) = root.rglob("libelection.so")
+    (header,) = root.rglob("include/election.h")
+    (root / "etc").mkdir(exist_ok=True)
+    (root / "etc/ld.so.conf").write_text(f"/{library.parent.relative_to(root)}\n")
+    (tmp_path / "version.c").write_text("#include <election.h>\n#include <stdio.h>\nint main(void) { puts(election_version()); }\n")
+    subprocess.run(["cc", "-I", header.parent, "version.c", library, "-o", "version"], cwd=tmp_path, check=True, timeout=120)
+
+    def loaded_version():
+        subprocess.run(["ldconfig", "-r", root], check=True, timeout=120)
+        return subprocess.check_output([tmp_path / "version"], env={"LD_LIBRARY_PATH": str(library.parent)}, text=True, timeout=120).strip()
+
+    assert loaded_version() == version
+    Tree(root)
+    assert loaded_version() == VERSION
 
 
 def test_a_program_is_linked_to_the_shared_library(tree, redis, leads, tmp_path):
