@@ -1,5 +1,5 @@
 # Runs .ci/run, and for a pull request also `make test` by itself. Every night and for a tag, it runs .ci/run --full.
-# For a tag, it also builds and tests the release and attaches it to the run. It publishes nothing.
+# For a tag, it also builds and tests the release, and attaches its files to a draft release. It publishes nothing.
 name: CI
 
 on:
@@ -81,3 +81,20 @@ jobs:
           name: election-agent-${{ github.ref_name }}
           path: build/release
           if-no-files-found: error
+
+  # A separate job, so that no build or test runs with write access.
+  draft:
+    if: github.ref_type == 'tag'
+    needs: ci
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: election-agent-${{ github.ref_name }}
+      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "$GITHUB_REF_NAME" --notes "" ./*
+        env:
+          GH_REPO: ${{ github.repository }}
+          GH_TOKEN: ${{ github.token }}
