@@ -18,6 +18,7 @@ import sys
 
 import pytest
 
+import machine_state
 import prerequisites
 
 VARIANT = os.environ.get("EA_TEST_VARIANT", "release")
@@ -47,6 +48,7 @@ SAMPLE = {"test_linearizability", "test_released_names"}
 HANGS_S = 300
 THOROUGH_HANGS_S = 600 if VARIANT == "release" else 1500
 STDERR = pytest.StashKey[int]()  # the one that is not captured
+MACHINE_STATE = pytest.StashKey[machine_state.Snapshot]()
 
 
 class Progress:
@@ -61,8 +63,16 @@ class Progress:
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
+    session.stash[MACHINE_STATE] = machine_state.snapshot()
     if (file := session.config.getoption("progress_file")) and not hasattr(session.config, "workerinput"):
         session.config.pluginmanager.register(Progress(file, session))
+
+
+@pytest.hookimpl(trylast=True)  # after the teardown of the last fixtures
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    if not hasattr(session.config, "workerinput") and (change := machine_state.describe_change(session.stash[MACHINE_STATE])):
+        print(f"\n{change}")
+        session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
 
 def pytest_addoption(parser):

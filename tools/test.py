@@ -42,6 +42,10 @@ from progress import report
 from results import Counts, count_junit, count_program, count_skip, report_failure, skip_reasons
 from steps import ROOT, SILENCE_S, handle_signals, run
 
+sys.path.append(str(ROOT / "tests"))
+import machine_state  # noqa: E402
+
+MACHINE_STATE = machine_state.snapshot()
 PYTHON = "/usr/bin/python3"
 CORES = max(2, os.cpu_count() or 2)
 JOBS_MAX = 18
@@ -303,6 +307,10 @@ def summarize(total: Counts, *notes: str) -> int:
     if total.passed + total.failed == 0:
         report("no test ran")
         total.failed = 1
+    # pytest checks only its own sessions, not the C tests and the libraries' tests.
+    if change := machine_state.describe_change(MACHINE_STATE):
+        report(change)
+        total.failed = max(total.failed, 1)
     for reason, count in skip_reasons.most_common():
         report(f"{count} skipped: {reason}")
     report("\n".join([*notes, str(total)]))

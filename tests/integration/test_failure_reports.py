@@ -69,7 +69,7 @@ def checkout(tmp_path: pathlib.Path) -> pathlib.Path:
     root = tmp_path / "a checkout"
     shutil.copytree(TESTS.parent / "tools", root / "tools")
     (root / "tests").mkdir()
-    for name in ("conftest.py", "prerequisites.py", "pytest.ini"):
+    for name in ("conftest.py", "machine_state.py", "prerequisites.py", "pytest.ini"):
         shutil.copy(TESTS / name, root / "tests")
     return root
 

@@ -43,7 +43,7 @@ def test_good():
 
 
 def run_hanging(folder, *words):
-    for name in ("conftest.py", "prerequisites.py", "pytest.ini"):
+    for name in ("conftest.py", "machine_state.py", "prerequisites.py", "pytest.ini"):
         shutil.copy(ROOT / "tests" / name, folder)
     (folder / "test_it.py").write_text(HANGING)
     own = f"--basetemp={folder / 'its'}"  # else it ends by removing the files of earlier runs, however many

@@ -74,7 +74,7 @@ def test_what_the_start_refuses_the_check_refuses(tmp_path):
         {"EA_REDIS_URLS": "redis://a", "EA_REDIS_MODE": "cluster", "EA_KEY_PREFIX": "{a}"},
         {"EA_DRIVER": "kubernetes"},
         {"EA_EMBEDDED_PATH": str(tmp_path / "missing" / "data")},
-        {"EA_BIND": "192.0.2.1"},
+        {"EA_BIND": "192.0.2.1", "EA_EMBEDDED_PATH": ":memory:"},
     ]
     for env in settings:
         env = {"EA_BIND": "127.0.0.1", "EA_HTTP_PORT": "0", "EA_GRPC_ENABLE": "false", "EA_LOG_FORMAT": "text", **env}

@@ -29,7 +29,7 @@ def run_suite(directory, source, expected_skips="", **env):
     shutil.copytree(TESTS.parent / "tools", directory / "tools")
     tests = directory / "tests"
     tests.mkdir(exist_ok=True)
-    for name in ("conftest.py", "prerequisites.py", "pytest.ini"):
+    for name in ("conftest.py", "machine_state.py", "prerequisites.py", "pytest.ini"):
         shutil.copy(TESTS / name, tests)
     (tests / "expected_skips.txt").write_text(expected_skips)
     (tests / "test_sample.py").write_text(source)
@@ -56,7 +56,7 @@ ONLY_PASSES = "test.test_build = test.run_pytest = lambda *_, **__: test.Counts(
 
 def run_main(directory: pathlib.Path, arguments: str, files: dict[str, str], patches: str = "") -> str:
     shutil.copytree(TESTS.parent / "tools", directory / "tools")
-    support = {f"tests/{name}": (TESTS / name).read_text() for name in ("conftest.py", "prerequisites.py", "pytest.ini")}
+    support = {f"tests/{name}": (TESTS / name).read_text() for name in ("conftest.py", "machine_state.py", "prerequisites.py", "pytest.ini")}
     for name, text in {**support, **files, **{f"{build}/unbuilt.txt": "" for build in ("build", "build-sample", "build-asan", "build-tsan")}}.items():
         (directory / name).parent.mkdir(exist_ok=True)
         (directory / name).write_text(text)
@@ -78,6 +78,31 @@ def test_a_pattern_imports_other_test_files_only_once(tmp_path: pathlib.Path, pa
         "tests/test_a.py": "import pytest\ndef test_wanted(): pass\n@pytest.mark.serial\ndef test_also_wanted(): pass\n",
         "tests/test_b.py": "import os\nos.mkdir('imported')\ndef test_other(): assert False\n"})
     assert output.splitlines()[-1].startswith(summary), output
+
+
+def redirect_machine_state(directory: pathlib.Path, exists: bool) -> dict[str, str]:
+    """Returns a copy of machine_state.py that watches `directory/store`."""
+    if exists:
+        (directory / "store").mkdir()
+        (directory / "store/data.mdb").write_text("leases")
+    return {"tests/machine_state.py": (TESTS / "machine_state.py").read_text().replace("/var/lib/election-agent", str(directory / "store"))}
+
+
+@pytest.mark.parametrize("exists, action, failed", [
+    (False, "pass", 0), (False, "store.mkdir()", 1), (True, "data.read_text()", 0), (True, "data.write_text('no leases')", 1),
+    (True, "os.utime(data)", 1), (True, "data.unlink()", 1), (True, "(store / 'lock.mdb').touch()", 1), (True, "store.chmod(0o711)", 1)])
+def test_a_run_fails_if_a_test_changes_the_default_store(tmp_path: pathlib.Path, exists: bool, action: str, failed: int) -> None:
+    source = f"import os\nfrom machine_state import DIRECTORY as store\ndata = store / 'data.mdb'\ndef test_it(): {action}\n"
+    output = run_main(tmp_path, "", {"tests/test_a.py": source, **redirect_machine_state(tmp_path, exists)}, "test.JOBS_MAX = 1\n")
+    assert output.endswith(f"\n1 passed, {failed} failed, 0 skipped\n"), output
+    assert f"release, parallel: 1 passed, {failed} failed," in output, "pytest must fail by itself, because some targets run it directly"
+    assert (f"changed during the tests: {tmp_path}/store" in output) == bool(failed)
+
+
+def test_a_run_fails_if_the_default_store_appears_outside_pytest(tmp_path: pathlib.Path) -> None:
+    patches = f"{ONLY_PASSES}test.library_tests.SUITES = [lambda: test.machine_state.DIRECTORY.mkdir() or test.Counts()]\n"
+    output = run_main(tmp_path, "", redirect_machine_state(tmp_path, False), patches)
+    assert f"changed during the tests: {tmp_path}/store;" in output and output.endswith("\n1 passed, 1 failed, 0 skipped\n"), output
 
 
 def test_a_hung_test_ends_its_pass(tmp_path: pathlib.Path) -> None:
@@ -154,7 +179,7 @@ def test_like_redis(store): pass
     ("release", "rest", "clients", "quick thorough again like_redis[redis] like_redis[postgres]"),
 ])
 def test_ci_runs_the_repetitions_that_make_test_leaves_out(tmp_path, variant, part, directory, selected):
-    for name in ("conftest.py", "prerequisites.py", "pytest.ini"):
+    for name in ("conftest.py", "machine_state.py", "prerequisites.py", "pytest.ini"):
         shutil.copy(TESTS / name, tmp_path)
     (tmp_path / directory).mkdir()
     (tmp_path / directory / "test_sample.py").write_text(MARKED)
