@@ -142,11 +142,10 @@ def test_a_program_loads_this_library_after_an_installation_over_a_release(tmp_p
     root = tmp_path / "root"
     install_release(commit, root)
     (library,) = root.rglob("libelection.so")
-    (header,) = root.rglob("include/election.h")
     (root / "etc").mkdir(exist_ok=True)
     (root / "etc/ld.so.conf").write_text(f"/{library.parent.relative_to(root)}\n")
     (tmp_path / "version.c").write_text("#include <election.h>\n#include <stdio.h>\nint main(void) { puts(election_version()); }\n")
-    subprocess.run(["cc", "-I", header.parent, "version.c", library, "-o", "version"], cwd=tmp_path, check=True, timeout=120)
+    subprocess.run(["cc", "-I", root / "usr/local/include", "version.c", library, "-o", "version"], cwd=tmp_path, check=True, timeout=120)
 
     def loaded_version():
         subprocess.run(["ldconfig", "-r", root], check=True, timeout=120)
