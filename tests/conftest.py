@@ -25,7 +25,7 @@ VARIANT = os.environ.get("EA_TEST_VARIANT", "release")
 HERE = pathlib.Path(__file__).parent
 
 # A developer's own settings must not reach the programs under test.
-for variable in [name for name in os.environ if name.startswith(("ELECTCTL_", "ELECTOR_", "ELECTION_", "NOTIFY_SOCKET", "WATCHDOG_"))]:
+for variable in [name for name in os.environ if re.match("EA_(?!TEST_)|ELECTCTL_|ELECTOR_|ELECTION_|NOTIFY_SOCKET|WATCHDOG_", name)]:
     del os.environ[variable]
 # An ordinary user's PATH on Debian lacks the directories of servers such as nginx.
 os.environ["PATH"] += ":/usr/sbin:/sbin"

@@ -105,6 +105,11 @@ def test_a_run_fails_if_the_default_store_appears_outside_pytest(tmp_path: pathl
     assert f"changed during the tests: {tmp_path}/store;" in output and output.endswith("\n1 passed, 1 failed, 0 skipped\n"), output
 
 
+def test_the_settings_of_a_real_agent_do_not_reach_the_tests(tmp_path: pathlib.Path) -> None:
+    source = "import os\ndef test_it(): assert {'EA_EMBEDDED_PATH', 'EA_STORE', 'EA_TEST_SEED'} & set(os.environ) == {'EA_TEST_SEED'}\n"
+    assert run_suite(tmp_path, source, EA_EMBEDDED_PATH="data", EA_STORE="redis://db", EA_TEST_SEED="7") == "1 passed, 0 failed, 0 skipped"
+
+
 def test_a_hung_test_ends_its_pass(tmp_path: pathlib.Path) -> None:
     """A replacement worker would wait forever only if the hung one had finished other tests."""
     source = "import time, pytest\n@pytest.mark.parametrize('n', range(20))\ndef test_it(n): time.sleep(1000 * (n == 10))\n"
