@@ -155,6 +155,11 @@ def test_a_program_loads_this_library_after_an_installation_over_a_release(tmp_p
     Tree(root)
     assert loaded_version() == VERSION
 
+    for file in library.parent.glob("libelection.so.0.*"):  # the rollback of docs/operations/upgrade.md
+        file.unlink()
+    install_release(commit, root)
+    assert loaded_version() == version
+
 
 def test_a_program_is_linked_to_the_shared_library(tree, redis, leads, tmp_path):
     program = tree.build(["cc"], ROOT / "examples/c/minimal.c", tmp_path / "program", *tree.flags("--cflags", "--libs"))
