@@ -136,7 +136,7 @@ def test_waiters_leave_connection_slots_to_the_leader_after_a_restart(on, prefix
 def test_pgbouncer_recipe_keeps_leases_through_a_restart(primary, on, clock):  # noqa: F811
     recipe = configparser.ConfigParser()
     recipe.read_string(re.search(r"```ini\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1])
-    with PgBouncer(primary, **recipe["pgbouncer"]) as pooler, job(pooler.start().url()) as leader:
+    with PgBouncer(primary, **recipe["pgbouncer"], stats_users="app") as pooler, job(pooler.start().url()) as leader:
         agent = on(pooler.url()).start()
         wait_for(lambda: "started" in leader.output, "the job", 60)
         assert "ok: " + f"127.0.0.1:{pooler.port}: PgBouncer retries a failed login after 1000 ms" in findings(pooler.url())
