@@ -109,6 +109,7 @@ class Postgres(Server):
     def template(self):
         """An archive of a new data directory, kept in the build directory because initdb takes a second of CPU time."""
         archive = BUILD / f"postgres-template-{os.stat(program('postgres')).st_mtime_ns}.tar"
+        BUILD.mkdir(exist_ok=True)  # `make test-arm64` builds elsewhere
         with open(BUILD / "postgres-template.lock", "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not archive.exists() or archive.stat().st_mtime < os.stat(__file__).st_mtime:
