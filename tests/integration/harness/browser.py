@@ -23,7 +23,9 @@ def chromium(tmp_path_factory):
     # As root, Chromium would raise its own priority and starve the agents of other tests.
     launcher.write_text(f'#!/bin/sh\nexec {"setpriv --bounding-set -sys_nice" if os.geteuid() == 0 else ""} chromedriver "$@"\n')
     launcher.chmod(0o755)
-    driver = webdriver.Chrome(service=webdriver.chrome.service.Service(str(launcher)), options=options)
+    # Chromium keeps its certificate database and crash reports outside the profile.
+    env = os.environ | dict.fromkeys(("HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME"), str(launcher.parent))
+    driver = webdriver.Chrome(service=webdriver.chrome.service.Service(str(launcher), env=env), options=options)
     yield driver
     driver.quit()
 

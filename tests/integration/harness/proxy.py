@@ -107,9 +107,10 @@ class Proxy:
         path = program(kind, kind) if kind in ("traefik", "caddy") else kind
         command = {"nginx": [path, "-p", self.directory, "-c", file], "haproxy": [path, "-db", "-f", file], "traefik": [path, f"--configFile={file}"],
                    "caddy": [path, "run", "--adapter", "caddyfile", "--config", file]}[kind]
+        home = dict.fromkeys(("XDG_CONFIG_HOME", "XDG_DATA_HOME"), str(self.directory))  # where Caddy keeps its state
         with open(self.directory / "out", "w") as out:
             self.process = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, stdout=out, stderr=out,
-                                            env=os.environ | (clock.environment() if kind == "nginx" else {}))
+                                            env=os.environ | home | (clock.environment() if kind == "nginx" else {}))
         monitor(self.process, kind, (self.directory / "out").read_text)
         wait_for(self.answers, f"{kind} to answer")
 

@@ -59,7 +59,8 @@ class Shell(Terminal):
     """An interactive bash, to which keys are typed."""
 
     def __init__(self, server):
-        super().__init__("bash", "--norc", "--noprofile", "--noediting", "-i", ELECTCTL_REDIS=server.url, PS1="ready> ", PATH=f"{ELECTCTL.parent}:{os.environ['PATH']}")
+        super().__init__("bash", "--norc", "--noprofile", "--noediting", "-i", ELECTCTL_REDIS=server.url, PS1="ready> ",
+                         HISTFILE="", PATH=f"{ELECTCTL.parent}:{os.environ['PATH']}")
         self.says("ready> .*")
 
     def type(self, keys):
