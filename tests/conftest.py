@@ -35,7 +35,7 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Nothing in them depends on how our programs were compiled.
-ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test_dependencies", "test_hangs", "test_history", "test_kubeapi", "test_library_installed", "test_manifests", "test_manuals",
+ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test_dependencies", "test_hangs", "test_history", "test_isolation", "test_kubeapi", "test_library_installed", "test_manifests", "test_manuals",
         "test_metrics", "test_operate", "test_real_cluster",
         "test_redis_scripts", "test_runner", "test_tour", "test_version"}
 # Only these start programs with several threads.
