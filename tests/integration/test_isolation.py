@@ -28,11 +28,13 @@ def test_a_program_leaves_no_state_on_the_machine(tmp_path, program):
     home, before = tmp_path / "home", units_loaded_at()
     home.mkdir()
     env = {name: value for name, value in os.environ.items() if not re.match("XDG_|PYTEST_|EA_TEST_PART", name)}
-    run = Program().run(sys.executable, "-B", "-m", "pytest", "-q", "-rs", "-p", "no:cacheprovider", f"--basetemp={tmp_path / 'run'}",
-                        HERE / TESTS[program], env={**env, "HOME": str(home)})
+    # After SIGINT, pytest stops the servers of its fixtures.
+    run = Program().run("timeout", "--signal=INT", "200", sys.executable, "-B", "-m", "pytest", "-q", "-rs", "--color=no", "-p", "no:cacheprovider",
+                        f"--basetemp={tmp_path / 'run'}", HERE / TESTS[program], env={**env, "HOME": str(home)})
     assert run.ended(240) == 0, run.output
     if skipped := re.search(r"^SKIPPED \[\d+\] \S+ (.*)", run.output, re.M):
         pytest.skip(skipped[1])
+    assert "1 passed" in run.output
     assert sorted(home.rglob("*")) == []
     assert units_loaded_at() == before
 

@@ -65,10 +65,11 @@ def test_systemd_timer_of_the_guide(redis, tmp_path):
     service, timer = units["nightly-backup.service"], units["nightly-backup.timer"]
 
     def analyze(*words):
-        env = {**os.environ, "TZ": "UTC", "LC_ALL": "C", "XDG_RUNTIME_DIR": str(tmp_path)}
+        env = {**os.environ, "TZ": "UTC", "LC_ALL": "C", "XDG_RUNTIME_DIR": str(tmp_path), "SYSTEMD_UNIT_PATH": "/lib/systemd/system"}
         return subprocess.run(["systemd-analyze", *words], env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120, check=True).stdout
 
     # An unknown key is only a warning, which names the file. Without --user, the command writes to the machine's /run/systemd.
+    # SYSTEMD_UNIT_PATH supplies the system's targets, which reveal an ordering cycle.
     assert "nightly-backup" not in analyze("verify", "--user", *(tmp_path / name for name in units))
 
     command = shlex.split(service["ExecStart"])
