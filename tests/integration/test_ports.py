@@ -1,7 +1,7 @@
 """The ports that the harness gives to servers."""
 import socket
 
-from harness.ports import BLOCK, free_port
+from harness.ports import BLOCK, BLOCKS, free_port
 
 
 def test_a_port_is_reused_after_its_server_has_closed_but_not_while_it_listens():
@@ -11,3 +11,7 @@ def test_a_port_is_reused_after_its_server_has_closed_but_not_while_it_listens()
         with socket.create_connection(("127.0.0.1", port)):
             server.accept()[0].close()  # the side that closes first stays in TIME_WAIT
     assert port in [free_port() for _ in range(BLOCK)]
+
+
+def test_no_block_has_the_port_that_browsers_reject():
+    assert [first for first in BLOCKS if first <= 10080 < first + BLOCK] == []

@@ -9,7 +9,8 @@ import socket
 
 BLOCK = 250
 # A Redis Cluster server also listens 10000 ports higher. That port must be outside all blocks and below the kernel's ephemeral ports.
-BLOCKS = range(10000, 20000, BLOCK)
+# The blocks start above port 10080, to which browsers and fetch() do not connect.
+BLOCKS = range(10250, 20000, BLOCK)
 
 
 @functools.cache
