@@ -29,8 +29,8 @@ def test_a_program_leaves_no_state_on_the_machine(tmp_path, program):
     home.mkdir()
     env = {name: value for name, value in os.environ.items() if not re.match("XDG_|PYTEST_|EA_TEST_PART", name)}
     # After SIGINT, pytest stops the servers of its fixtures.
-    run = Program().run("timeout", "--signal=INT", "200", sys.executable, "-B", "-m", "pytest", "-q", "-rs", "--color=no", "-p", "no:cacheprovider",
-                        f"--basetemp={tmp_path / 'run'}", HERE / TESTS[program], env={**env, "HOME": str(home)})
+    run = Program().run("timeout", "--foreground", "--signal=INT", "200", sys.executable, "-B", "-m", "pytest", "-q", "-rs", "--color=no",
+                        "-p", "no:cacheprovider", f"--basetemp={tmp_path / 'run'}", HERE / TESTS[program], env={**env, "HOME": str(home)})
     assert run.ended(240) == 0, run.output
     if skipped := re.search(r"^SKIPPED \[\d+\] \S+ (.*)", run.output, re.M):
         pytest.skip(skipped[1])

@@ -1,5 +1,6 @@
 """examples/run and the README's first command, as cron, a container's runtime, systemd and people start them."""
 import datetime
+import glob
 import json
 import os
 import re
@@ -65,11 +66,13 @@ def test_systemd_timer_of_the_guide(redis, tmp_path):
     service, timer = units["nightly-backup.service"], units["nightly-backup.timer"]
 
     def analyze(*words):
-        env = {**os.environ, "TZ": "UTC", "LC_ALL": "C", "XDG_RUNTIME_DIR": str(tmp_path), "SYSTEMD_UNIT_PATH": "/lib/systemd/system"}
+        env = {**os.environ, "TZ": "UTC", "LC_ALL": "C", "XDG_RUNTIME_DIR": str(tmp_path)}
         return subprocess.run(["systemd-analyze", *words], env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120, check=True).stdout
 
+    # --user does not load the system's targets, which reveal ordering cycles. Loading all system units would cause a false cycle.
+    for target in glob.glob("/lib/systemd/system/*.target"):
+        shutil.copy(target, tmp_path)
     # An unknown key is only a warning, which names the file. Without --user, the command writes to the machine's /run/systemd.
-    # SYSTEMD_UNIT_PATH supplies the system's targets, which reveal an ordering cycle.
     assert "nightly-backup" not in analyze("verify", "--user", *(tmp_path / name for name in units))
 
     command = shlex.split(service["ExecStart"])
