@@ -3,6 +3,7 @@
 
 Exit status: 0 if the candidate is not clearly worse, 1 if it is, and 2 if the measurement failed. README.md describes the method.
 """
+
 import argparse
 import contextlib
 import os
@@ -24,22 +25,60 @@ from survival.deployment import Deployment  # noqa: E402
 from survival.leaders import Leaders  # noqa: E402
 from survival.paths import PATHS, TERM  # noqa: E402
 from survival.rounds import Overloaded, Rounds  # noqa: E402
-from survival.verdicts import ACCEPTED, Result, Results, Trial, Verdict, is_accepted, is_settled, judge, survived, suspects  # noqa: E402
+from survival.verdicts import (
+    ACCEPTED,
+    Result,
+    Results,
+    Trial,
+    Verdict,
+    is_accepted,
+    is_settled,
+    judge,
+    survived,
+    suspects,
+)  # noqa: E402
 
 REPEATED_LEADERS = 12
 
 
 def parse_options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
-                                     epilog="paths:\n" + "".join(f"  {name:14}{path.description}\n" for name, path in PATHS.items()))
-    parser.add_argument("--release", default=list(COMMITS)[-1], help=f"a name in tests/builds.txt, a commit, or {CURRENT} for this checkout (default: %(default)s)")
-    parser.add_argument("--candidate", default=CURRENT, help="the clients to compare with it; the agents are always this checkout's (default: %(default)s)")
-    parser.add_argument("--clients", nargs="+", choices=CLIENTS, default=list(CLIENTS), metavar="CLIENT", help=f"default: {' '.join(CLIENTS)}")
+    parser = argparse.ArgumentParser(
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        epilog="paths:\n" + "".join(f"  {name:14}{path.description}\n" for name, path in PATHS.items()),
+    )
+    parser.add_argument(
+        "--release",
+        default=list(COMMITS)[-1],
+        help=f"a name in tests/builds.txt, a commit, or {CURRENT} for this checkout (default: %(default)s)",
+    )
+    parser.add_argument(
+        "--candidate",
+        default=CURRENT,
+        help="the clients to compare with it; the agents are always this checkout's (default: %(default)s)",
+    )
+    parser.add_argument(
+        "--clients",
+        nargs="+",
+        choices=CLIENTS,
+        default=list(CLIENTS),
+        metavar="CLIENT",
+        help=f"default: {' '.join(CLIENTS)}",
+    )
     parser.add_argument("--paths", nargs="+", choices=PATHS, default=list(PATHS), metavar="PATH", help="default: all")
-    parser.add_argument("--outages", nargs="+", type=float, metavar="SECONDS", help="default: up to 11 s, in proportion to the term")
+    parser.add_argument(
+        "--outages", nargs="+", type=float, metavar="SECONDS", help="default: up to 11 s, in proportion to the term"
+    )
     parser.add_argument("--term", type=int, default=TERM, metavar="SECONDS", help="at least 10 (default: %(default)s)")
-    parser.add_argument("--leaders", type=int, default=3, help="for each build, client and path, except tls (default: %(default)s)")
-    parser.add_argument("--at-once", type=int, default=170, help="the most leaders that run together, except on tls (default: %(default)s, for two cores)")
+    parser.add_argument(
+        "--leaders", type=int, default=3, help="for each build, client and path, except tls (default: %(default)s)"
+    )
+    parser.add_argument(
+        "--at-once",
+        type=int,
+        default=170,
+        help="the most leaders that run together, except on tls (default: %(default)s, for two cores)",
+    )
     options = parser.parse_args()
     if options.term < 10 or options.leaders < 1 or not all(0 <= outage <= 3600 for outage in options.outages or ()):
         parser.error("--term must be at least 10, --leaders at least 1, and --outages between 0 and 3600")
@@ -52,14 +91,27 @@ def cell(results: Results, client: str, path: str) -> dict[float, Result]:
 
 
 def sweep(rounds: Rounds, options: argparse.Namespace) -> Results:
-    trials = {Trial(client, path, outage) for client in options.clients for path in options.paths
-              for outage in options.outages or (outage * options.term / TERM for outage in PATHS[path].outages)}
+    trials = {
+        Trial(client, path, outage)
+        for client in options.clients
+        for path in options.paths
+        for outage in options.outages or (outage * options.term / TERM for outage in PATHS[path].outages)
+    }
     results: Results = {}
     outages = sorted({trial.outage for trial in trials})
-    print(f"Measuring outages of {', '.join(f'{outage:g}' for outage in outages)} s with a term of {options.term} s", flush=True)
+    print(
+        f"Measuring outages of {', '.join(f'{outage:g}' for outage in outages)} s with a term of {options.term} s",
+        flush=True,
+    )
     for outage in outages:
-        results |= rounds.measure([trial for trial in trials if trial.outage == outage and not is_settled([*cell(results, trial.client, trial.path).values()])],
-                                  options.leaders)
+        results |= rounds.measure(
+            [
+                trial
+                for trial in trials
+                if trial.outage == outage and not is_settled([*cell(results, trial.client, trial.path).values()])
+            ],
+            options.leaders,
+        )
     return results
 
 
@@ -71,8 +123,10 @@ def print_tables(results: Results, options: argparse.Namespace) -> None:
 
     print("\nThe longest outage in seconds that all leaders survived, and in parentheses the stops in all outages:\n")
     for side in "release", "candidate":
-        print_table([f"{side.title()}: {getattr(options, side)}", *options.paths],
-                    [[client, *(text(client, path, side) for path in options.paths)] for client in options.clients])
+        print_table(
+            [f"{side.title()}: {getattr(options, side)}", *options.paths],
+            [[client, *(text(client, path, side) for path in options.paths)] for client in options.clients],
+        )
 
 
 def repeat(rounds: Rounds, results: Results, accepted: dict[tuple[str, str], float]) -> list[Verdict]:
@@ -80,15 +134,21 @@ def repeat(rounds: Rounds, results: Results, accepted: dict[tuple[str, str], flo
     repeats: dict[Trial, list[Result]] = {trial: [] for trial in suspects(results, accepted)}
     verdicts = []
     while repeats:
-        print("Repeating " + ", ".join(f"{trial.client} on {trial.path} for {trial.outage:g} s" for trial in repeats), flush=True)
+        print(
+            "Repeating " + ", ".join(f"{trial.client} on {trial.path} for {trial.outage:g} s" for trial in repeats),
+            flush=True,
+        )
         latest = rounds.measure(list(repeats), REPEATED_LEADERS)
         for trial in list(repeats):
             repeats[trial].append(latest[trial])
             if verdict := judge(repeats[trial], is_accepted(trial, accepted)):
                 verdicts.append(verdict)
                 total = sum(repeats.pop(trial), Result())
-                print(f"{trial.client} on {trial.path}: {verdict.value}. In repeated outages of {trial.outage:g} s, {total.candidate.stopped} of "
-                      f"{total.candidate.leaders} leaders stopped, against {total.release.stopped} of {total.release.leaders} of the release.", flush=True)
+                print(
+                    f"{trial.client} on {trial.path}: {verdict.value}. In repeated outages of {trial.outage:g} s, {total.candidate.stopped} of "
+                    f"{total.candidate.leaders} leaders stopped, against {total.release.stopped} of {total.release.leaders} of the release.",
+                    flush=True,
+                )
     return verdicts
 
 
@@ -97,14 +157,23 @@ def compare(options: argparse.Namespace) -> bool:
     began = time.monotonic()
     print("Building the clients", flush=True)
     builds = Build(options.release, options.clients), Build(options.candidate, options.clients)
-    accepted = next((costs for name, costs in ACCEPTED.items() if COMMITS[name] == builds[0].commit and options.term == TERM), {})
+    accepted = next(
+        (costs for name, costs in ACCEPTED.items() if COMMITS[name] == builds[0].commit and options.term == TERM), {}
+    )
     with contextlib.ExitStack() as stack:
         deployment = Deployment(pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())), stack)
-        rounds = Rounds(deployment, stack.enter_context(contextlib.closing(Leaders(deployment, options.term))), builds, options.at_once)
+        rounds = Rounds(
+            deployment,
+            stack.enter_context(contextlib.closing(Leaders(deployment, options.term))),
+            builds,
+            options.at_once,
+        )
         results = sweep(rounds, options)
         print_tables(results, options)
         is_worse = Verdict.WORSE in repeat(rounds, results, accepted)
-    print(f"The candidate is {'' if is_worse else 'not '}clearly worse than the release ({time.monotonic() - began:.0f} s).")
+    print(
+        f"The candidate is {'' if is_worse else 'not '}clearly worse than the release ({time.monotonic() - began:.0f} s)."
+    )
     return is_worse
 
 

@@ -1,4 +1,5 @@
 """HAProxy, with a frontend for each leader, so that the leaders of both builds reach the same agents in the same order."""
+
 import contextlib
 import socket
 import urllib.request
@@ -30,13 +31,20 @@ class Balancer(Program):
         super().__init__()
         self.deployment, self.stack = deployment, stack
         self.lost = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=4096))
-        self.ports = {LOST: self.lost.getsockname()[1], **{name: agent.http_port for name, agent in deployment.agents.items()}}
+        self.ports = {
+            LOST: self.lost.getsockname()[1],
+            **{name: agent.http_port for name, agent in deployment.agents.items()},
+        }
         self.listeners: list[socket.socket] = []
         self.later: list[str] = []
         self.admin_port = free_port()
         self.lines = [HEAD.format(port=self.admin_port)]
         for name, options in CHECKS.items():
-            self.lines += [f"backend {name}", "option httpchk GET /readyz", *(f"server {agent} 127.0.0.1:{self.ports[agent]} {options}" for agent in AGENTS)]
+            self.lines += [
+                f"backend {name}",
+                "option httpchk GET /readyz",
+                *(f"server {agent} 127.0.0.1:{self.ports[agent]} {options}" for agent in AGENTS),
+            ]
         self.probe_url = self.add_frontend(Path("", AGENTS[:1]), AGENTS[:1])
 
     def add_frontend(self, path: Path, servers: tuple[str, ...]) -> str:
@@ -45,7 +53,9 @@ class Balancer(Program):
         self.lines += [f"listen {name}", f"bind fd@{listener.fileno()}"]
         for server in servers:
             track = f"track {path.checks}/{server}" if path.checks and server != LOST else ""
-            self.lines.append(f"server {server} 127.0.0.1:{self.ports[server]} {track} {'disabled' if server in path.later else ''}")
+            self.lines.append(
+                f"server {server} 127.0.0.1:{self.ports[server]} {track} {'disabled' if server in path.later else ''}"
+            )
         self.later += [f"{name}/{server}" for server in path.later]
         return f"http://127.0.0.1:{listener.getsockname()[1]}"
 
@@ -55,20 +65,36 @@ class Balancer(Program):
             return self.deployment.secure_url
         first = turn % len(path.servers)
         servers = path.servers[first:] + path.servers[:first]
-        return ",".join(self.add_frontend(path, (server,)) for server in servers) if path.is_listed else self.add_frontend(path, servers)
+        return (
+            ",".join(self.add_frontend(path, (server,)) for server in servers)
+            if path.is_listed
+            else self.add_frontend(path, servers)
+        )
 
     def start(self) -> None:
         config = self.deployment.directory / "haproxy.cfg"
         config.write_text("\n".join(self.lines) + "\n")
         # Linux divides the CPU between sessions, so the leaders cannot crowd out a program that has its own.
-        self.run("haproxy", "-db", "-f", config, pass_fds=[listener.fileno() for listener in self.listeners], start_new_session=True)
+        self.run(
+            "haproxy",
+            "-db",
+            "-f",
+            config,
+            pass_fds=[listener.fileno() for listener in self.listeners],
+            start_new_session=True,
+        )
         self.stack.callback(self.kill)
         self.wait_for(lambda: is_listening(self.admin_port), "HAProxy")
 
     def admit_later_servers(self) -> None:
         for first in range(0, len(self.later), COMMANDS_PER_LINE):
             with socket.create_connection(("127.0.0.1", self.admin_port), 30) as admin, admin.makefile() as response:
-                admin.sendall(";".join(f"enable server {server}" for server in self.later[first:first + COMMANDS_PER_LINE]).encode() + b"\n")
+                admin.sendall(
+                    ";".join(
+                        f"enable server {server}" for server in self.later[first : first + COMMANDS_PER_LINE]
+                    ).encode()
+                    + b"\n"
+                )
                 assert not (error := response.read().strip()), f"HAProxy rejected a command: {error}"
 
     def probe(self) -> None:

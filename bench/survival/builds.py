@@ -1,4 +1,5 @@
 """The clients of this checkout or of an earlier release. Each is built on first use."""
+
 import pathlib
 import subprocess
 
@@ -32,7 +33,9 @@ class Build:
 
     def build(self, client: str) -> tuple[pathlib.Path | str, ...]:
         if client in sdk.LANGUAGES:
-            return sdk.program(client, self.checkout / "tests/clients/adapters" / sdk.ADAPTERS[client], checkout=self.checkout)
+            return sdk.program(
+                client, self.checkout / "tests/clients/adapters" / sdk.ADAPTERS[client], checkout=self.checkout
+            )
         if client == "libelection":
             return (self.build_rig(),)
         return (self.program("elector" if client == "sidecar" else client),)
@@ -40,10 +43,27 @@ class Build:
     def build_rig(self) -> pathlib.Path:
         """Earlier releases are built without their test programs."""
         link = self.directory / "src/client/libelection.so.0"
-        library, source = self.program(f"src/client/{link.readlink()}"), self.checkout / "tests/integration/election_rig.c"
+        library, source = (
+            self.program(f"src/client/{link.readlink()}"),
+            self.checkout / "tests/integration/election_rig.c",
+        )
 
         def build(home: pathlib.Path) -> None:
-            subprocess.run(["cc", "-D_GNU_SOURCE", "-pthread", "-I", self.checkout / "include", source, library, f"-Wl,-rpath,{library.parent}",
-                            "-o", home / "election_rig"], check=True, timeout=300)
+            subprocess.run(
+                [
+                    "cc",
+                    "-D_GNU_SOURCE",
+                    "-pthread",
+                    "-I",
+                    self.checkout / "include",
+                    source,
+                    library,
+                    f"-Wl,-rpath,{library.parent}",
+                    "-o",
+                    home / "election_rig",
+                ],
+                check=True,
+                timeout=300,
+            )
 
         return sdk.cached(f"election-rig{sdk.suffix_of(self.checkout)}", [source, library], build) / "election_rig"

@@ -2,6 +2,7 @@
 
 Like a container's quota, it stops the process for the rest of each period. Unlike a control group, it needs no privileges.
 """
+
 import os
 import pathlib
 import signal

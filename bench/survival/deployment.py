@@ -1,4 +1,5 @@
 """The store and the agents, which the clients of both builds share."""
+
 import contextlib
 import pathlib
 import subprocess
@@ -22,8 +23,13 @@ class Deployment:
     def __init__(self, directory: pathlib.Path, stack: contextlib.ExitStack) -> None:
         self.directory, self.ca_file = directory, directory / "tls.crt"
         # The manual's sizing assumes an RSA key, whose handshake costs more than that of the tests' keys.
-        subprocess.run("openssl req -x509 -nodes -newkey rsa:2048 -subj /CN=agent -addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt".split(),
-                       cwd=directory, check=True, capture_output=True, timeout=60)
+        subprocess.run(
+            "openssl req -x509 -nodes -newkey rsa:2048 -subj /CN=agent -addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt".split(),
+            cwd=directory,
+            check=True,
+            capture_output=True,
+            timeout=60,
+        )
         redis = Server(directory / "redis").start()
         stack.callback(redis.stop)
         self.link, self.storeless_link = FaultyLink(redis), FaultyLink(redis)
@@ -31,14 +37,26 @@ class Deployment:
         stack.callback(self.storeless_link.stop)
         self.agents = {name: self.new_agent(name, self.link) for name in AGENTS}
         self.agents[STORELESS] = self.new_agent(STORELESS, self.storeless_link)
-        self.agents[SECURE] = secure = self.new_agent(SECURE, self.link, TLS_CERT=self.ca_file, TLS_KEY=directory / "tls.key",
-                                                      ADMIN_PORT=free_port(), ADMIN_TLS="false")
+        self.agents[SECURE] = secure = self.new_agent(
+            SECURE,
+            self.link,
+            TLS_CERT=self.ca_file,
+            TLS_KEY=directory / "tls.key",
+            ADMIN_PORT=free_port(),
+            ADMIN_TLS="false",
+        )
         self.secure_url, secure.http_port = f"https://127.0.0.1:{secure.http_port}", secure.settings["ADMIN_PORT"]
         for agent in self.agents.values():
             agent.spawn()
             stack.callback(agent.kill)
         self.restore()
-        wait_for(lambda: self.agents["a"].json("POST", "/election/first", {"candidate": "a", "term": 1000})[1].get("elected"), "the end of the hold-off", 30)
+        wait_for(
+            lambda: (
+                self.agents["a"].json("POST", "/election/first", {"candidate": "a", "term": 1000})[1].get("elected")
+            ),
+            "the end of the hold-off",
+            30,
+        )
 
     def new_agent(self, name: str, link: FaultyLink, **settings: object) -> Agent:
         return Agent(self.directory / name, DRIVER="redis", REDIS_URLS=link.url, **settings)
@@ -67,7 +85,9 @@ class Deployment:
     @contextlib.contextmanager
     def cpu_limit(self) -> Iterator[None]:
         agent = self.agents[SECURE]
-        limiter = Program().run(sys.executable, "-S", pathlib.Path(__file__).with_name("cpu_limit.py"), agent.pid, SECURE_CORES)
+        limiter = Program().run(
+            sys.executable, "-S", pathlib.Path(__file__).with_name("cpu_limit.py"), agent.pid, SECURE_CORES
+        )
         try:
             yield
             assert limiter.running(), f"the CPU limit has failed:\n{limiter.final_output()}"

@@ -1,4 +1,5 @@
 """Leaders with default settings. Each is a process with an election of its own, because a library's elections share connections."""
+
 import collections
 import concurrent.futures
 import itertools
@@ -17,9 +18,14 @@ elections = (f"election-{number}" for number in itertools.count())
 
 def head_start(client: str, term: int, position: float) -> float:
     """Returns how long before the outage a leader starts. At position 0 it is about to renew then, and toward 1 it has just renewed."""
-    if client in ("libelection", "electctl"):  # These renew every 0.5 and 1 s. The whole seconds only spread the cost of starting them.
+    if client in (
+        "libelection",
+        "electctl",
+    ):  # These renew every 0.5 and 1 s. The whole seconds only spread the cost of starting them.
         return 2 + int(3 * position) + (0.45 if client == "libelection" else 0.9) * (1 - position)
-    interval = term / 3 - 0.1 if client == "sidecar" else term * 0.3 - 0.05  # A library draws its interval from 0.3 to 0.33 terms.
+    interval = (
+        term / 3 - 0.1 if client == "sidecar" else term * 0.3 - 0.05
+    )  # A library draws its interval from 0.3 to 0.33 terms.
     return interval - (interval - MIN_AGE_S) * position
 
 
@@ -57,8 +63,15 @@ class CLeader:
 
     def start(self) -> None:
         option = "ca" if self.client == "libelection" else "--tls-ca"
-        self.program = CClient(self.client, self.endpoints, term_ms=1000 * self.term, arguments=[f"{option}={self.ca_file}"] if self.ca_file else [],
-                               election=next(elections), program=self.build.commands[self.client][0], env=sdk.environment())
+        self.program = CClient(
+            self.client,
+            self.endpoints,
+            term_ms=1000 * self.term,
+            arguments=[f"{option}={self.ca_file}"] if self.ca_file else [],
+            election=next(elections),
+            program=self.build.commands[self.client][0],
+            env=sdk.environment(),
+        )
 
     def ask(self) -> None:
         self.leads = self.program.running() and [event["event"] for event in self.program.events] == ["started"]
@@ -91,7 +104,14 @@ class Leaders:
             self.active.append(CLeader(build, client, endpoints, self.term, ca_file))
             return self.active[-1]
         command = build.commands[client]
-        options = {"election": next(elections), "endpoints": endpoints, "term": 1000 * self.term, "mode": "none", "journal": os.devnull, "ca_file": ca_file}
+        options = {
+            "election": next(elections),
+            "endpoints": endpoints,
+            "term": 1000 * self.term,
+            "mode": "none",
+            "journal": os.devnull,
+            "ca_file": ca_file,
+        }
         adapter = self.idle[command].pop().reuse(**options) if self.idle[command] else sdk.Adapter(command, **options)
         adapter.reusable = client != "go"  # It has no `reset`, and starts quickly.
         self.active.append(LibraryLeader(adapter))
@@ -99,14 +119,22 @@ class Leaders:
 
     def prepare(self, wanted: Sequence[tuple[Build, str]]) -> None:
         """Starts the processes that are missing, and lets each lead once, so that loading its code does not delay the round."""
-        counts = collections.Counter((build.commands[client], client) for build, client in wanted if client in sdk.LANGUAGES and client != "go")
+        counts = collections.Counter(
+            (build.commands[client], client) for build, client in wanted if client in sdk.LANGUAGES and client != "go"
+        )
         builds = {build.commands[client]: build for build, client in wanted}
         for (command, client), count in counts.items():
             ready, self.idle[command] = self.idle[command], []
-            for leader in [self.create(builds[command], client, self.deployment.secure_url) for _ in range(count - len(ready))]:
+            for leader in [
+                self.create(builds[command], client, self.deployment.secure_url) for _ in range(count - len(ready))
+            ]:
                 leader.start()
             for leader in self.active:
-                wait_for(lambda: leader.ask() or leader.has_led_throughout(), f"the first leadership of a {client} client", 30)
+                wait_for(
+                    lambda: leader.ask() or leader.has_led_throughout(),
+                    f"the first leadership of a {client} client",
+                    30,
+                )
             self.end_round()
             self.idle[command] += ready
 

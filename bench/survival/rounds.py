@@ -1,4 +1,5 @@
 """Runs the leaders of both builds together, in the same outage."""
+
 import contextlib
 import dataclasses
 import itertools
@@ -65,16 +66,23 @@ class Rounds:
     def run_until_valid(self, trials: Sequence[Trial], count: int, tries: int = TRIES) -> Results:
         results, delay_s = self.run(trials, count)
         reason, total = rejection(results, count, delay_s), sum(results.values(), Result())
-        print(f"{time.monotonic() - self.began:4.0f} s: outage of {trials[0].outage:g} s{' with TLS' if PATHS[trials[0].path].is_secure else ''}: "
-              f"{total.release.stopped} of {total.release.leaders} leaders of the release stopped, and {total.candidate.stopped} of "
-              f"{total.candidate.leaders} of the candidate; {f'rejected, because {reason}' if reason else f'at most {delay_s:.2f} s late'}", flush=True)
+        print(
+            f"{time.monotonic() - self.began:4.0f} s: outage of {trials[0].outage:g} s{' with TLS' if PATHS[trials[0].path].is_secure else ''}: "
+            f"{total.release.stopped} of {total.release.leaders} leaders of the release stopped, and {total.candidate.stopped} of "
+            f"{total.candidate.leaders} of the candidate; {f'rejected, because {reason}' if reason else f'at most {delay_s:.2f} s late'}",
+            flush=True,
+        )
         if not reason:
             return results
         if tries == 1:
-            raise Overloaded(f"{TRIES} rounds in a row were rejected, the last because {reason}; stop other programs, or lower --at-once (not for tls)")
+            raise Overloaded(
+                f"{TRIES} rounds in a row were rejected, the last because {reason}; stop other programs, or lower --at-once (not for tls)"
+            )
         # The round itself may have been too much for the machine.
         parts = [trials] if PATHS[trials[0].path].is_secure or len(trials) == 1 else [trials[::2], trials[1::2]]
-        return {trial: result for part in parts for trial, result in self.run_until_valid(part, count, tries - 1).items()}
+        return {
+            trial: result for part in parts for trial, result in self.run_until_valid(part, count, tries - 1).items()
+        }
 
     def run(self, trials: Sequence[Trial], count: int) -> tuple[Results, float]:
         """Returns the results, and the longest delay of this program, HAProxy and an agent together."""
@@ -84,7 +92,9 @@ class Rounds:
             entries = self.start_processes(trials, count, balancer)
             stack.callback(self.leaders.end_round)
             stack.callback(balancer.lost.close)  # ends the hanging connections, which would delay the leaders' shutdown
-            time.sleep(random.uniform(0, CHECK_INTERVAL_S))  # Otherwise every outage would begin at the same point between two health checks.
+            time.sleep(
+                random.uniform(0, CHECK_INTERVAL_S)
+            )  # Otherwise every outage would begin at the same point between two health checks.
             cut, delay_s = time.monotonic() + entries[0].head_start, 0.0
             for entry in entries:
                 sleep_until(cut - entry.head_start)
@@ -103,7 +113,11 @@ class Rounds:
             after = census(entries)
 
         def tally(trial: Trial, side: int) -> Tally:
-            leads = [leads for entry, led, leads in zip(entries, before, after) if led and (entry.trial, entry.side) == (trial, side)]
+            leads = [
+                leads
+                for entry, led, leads in zip(entries, before, after)
+                if led and (entry.trial, entry.side) == (trial, side)
+            ]
             return Tally(leads.count(False), len(leads))
 
         return {trial: Result(tally(trial, 0), tally(trial, 1)) for trial in trials}, delay_s
@@ -113,7 +127,14 @@ class Rounds:
         entries = []
         for trial, slot in itertools.product(trials, range(count)):
             for side in random.sample((0, 1), 2):
-                entries.append(Entry(trial, side, head_start(trial.client, self.term, slot / count), balancer.add_leader(PATHS[trial.path], slot)))
+                entries.append(
+                    Entry(
+                        trial,
+                        side,
+                        head_start(trial.client, self.term, slot / count),
+                        balancer.add_leader(PATHS[trial.path], slot),
+                    )
+                )
         self.leaders.prepare([(self.builds[entry.side], entry.trial.client) for entry in entries])
         balancer.start()
         for entry in entries:

@@ -1,4 +1,5 @@
 """Decides whether a round counts, which cells need a second look, and whether the candidate is worse in them. It does no I/O."""
+
 import collections
 import dataclasses
 import enum
@@ -13,11 +14,14 @@ MAX_REPEATS = 3
 
 # By release, client and path: the shortest outage, with the default term, in which more stops are an accepted cost. That release left an
 # agent without a store about 0.5 s sooner, because it sent a renewal on a connection that it had not tried.
-ACCEPTED: dict[str, dict[tuple[str, str], float]] = {"0.9p1": {("libelection", "storeless"): 6, ("electctl", "storeless"): 7}}
+ACCEPTED: dict[str, dict[tuple[str, str], float]] = {
+    "0.9p1": {("libelection", "storeless"): 6, ("electctl", "storeless"): 7}
+}
 
 
 class Trial(NamedTuple):
     """A client and a path, which are a cell of the table, in an outage of this many seconds."""
+
     client: str
     path: str
     outage: float
@@ -34,7 +38,12 @@ class Result:
     candidate: Tally = Tally()
 
     def __add__(self, other: "Result") -> "Result":
-        return Result(*(Tally(a.stopped + b.stopped, a.leaders + b.leaders) for a, b in ((self.release, other.release), (self.candidate, other.candidate))))
+        return Result(
+            *(
+                Tally(a.stopped + b.stopped, a.leaders + b.leaders)
+                for a, b in ((self.release, other.release), (self.candidate, other.candidate))
+            )
+        )
 
     @property
     def excess(self) -> int:
@@ -99,7 +108,10 @@ def chance(result: Result) -> float:
     """Returns the probability that the candidate has this many of the stops, or more, if the builds are equal (Fisher's exact test)."""
     release, candidate = result.release, result.candidate
     stops = release.stopped + candidate.stopped
-    ways = sum(math.comb(candidate.leaders, own) * math.comb(release.leaders, stops - own) for own in range(candidate.stopped, stops + 1))
+    ways = sum(
+        math.comb(candidate.leaders, own) * math.comb(release.leaders, stops - own)
+        for own in range(candidate.stopped, stops + 1)
+    )
     return ways / math.comb(release.leaders + candidate.leaders, stops)
 
 
