@@ -51,6 +51,6 @@ def test_each_server_gets_a_volume_while_the_others_are_ready(tmp_path, request)
         return sum("volumes" in pod["spec"] for pod in pods)
 
     assert run("kubectl apply -f ~/old.yaml", min_ready=0) == 0
-    note = re.search(r"```sh\n(.*?)```", section("operations/upgrade.md", "From a version before 0.9.0"), re.S)[1]
+    note = re.search(r"```sh\n(.*?)```", section("operations/version-notes.md", "From a version before 0.9.0"), re.S)[1]
     assert run(note, min_ready=2) == 3
     assert run("kubectl delete pod election-redis-2", min_ready=2) == 3
