@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Prints the figures of docs/performance.md, except those of compare.py, postgres_traffic.py, replicas.py, scaling.py and shards.py."""
+"""Prints the figures of those sections of docs/performance.md that name this script."""
 import argparse
 import contextlib
 import functools
