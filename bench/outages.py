@@ -1,7 +1,8 @@
 #!/usr/bin/python3
-"""Measures the longest store outage that the leaders of each client survive, and compares this checkout with the previous release.
+"""Measures the outages that the leaders of each client survive, and compares this checkout with the previous release.
 
-Exit status: 0 if the candidate is not clearly worse, 1 if it is, and 2 if the measurement failed. README.md describes the method.
+Exit status: 0 if the candidate is not clearly worse, 1 if it is, and 2 if the measurement failed.
+README.md describes the method.
 """
 
 import argparse
@@ -13,6 +14,7 @@ import sys
 import tempfile
 import time
 import traceback
+from collections.abc import Callable
 
 import pytest
 
@@ -25,27 +27,30 @@ from survival.deployment import Deployment  # noqa: E402
 from survival.leaders import Leaders  # noqa: E402
 from survival.paths import PATHS, TERM  # noqa: E402
 from survival.rounds import Overloaded, Rounds  # noqa: E402
-from survival.verdicts import (
+from survival.schedule import Sizes  # noqa: E402
+from survival.verdicts import (  # noqa: E402
     ACCEPTED,
     Result,
     Results,
+    Tally,
     Trial,
     Verdict,
     is_accepted,
     is_settled,
     judge,
+    share,
     survived,
     suspects,
-)  # noqa: E402
+)
 
-REPEATED_LEADERS = 12
+REPEATED_LEADERS = Sizes(usual=12, share=12)
 
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
-        epilog="paths:\n" + "".join(f"  {name:14}{path.description}\n" for name, path in PATHS.items()),
+        epilog="paths:\n" + "".join(f"  {name:16}{path.description}\n" for name, path in PATHS.items()),
     )
     parser.add_argument(
         "--release",
@@ -67,21 +72,35 @@ def parse_options() -> argparse.Namespace:
     )
     parser.add_argument("--paths", nargs="+", choices=PATHS, default=list(PATHS), metavar="PATH", help="default: all")
     parser.add_argument(
-        "--outages", nargs="+", type=float, metavar="SECONDS", help="default: up to 11 s, in proportion to the term"
+        "--outages",
+        nargs="+",
+        type=float,
+        metavar="SECONDS",
+        help="default: up to 11 s for the store and 40 s for an agent, in proportion to the term",
     )
     parser.add_argument("--term", type=int, default=TERM, metavar="SECONDS", help="at least 10 (default: %(default)s)")
     parser.add_argument(
-        "--leaders", type=int, default=3, help="for each build, client and path, except tls (default: %(default)s)"
+        "--leaders",
+        type=int,
+        default=3,
+        help="for each build, client and path, except tls* and http-* (default: %(default)s)",
+    )
+    parser.add_argument(
+        "--http-leaders", type=int, default=10, metavar="LEADERS", help="the same for http-* (default: %(default)s)"
     )
     parser.add_argument(
         "--at-once",
         type=int,
-        default=170,
-        help="the most leaders that run together, except on tls (default: %(default)s, for two cores)",
+        default=180,
+        help="the most leaders that run together, except on tls* (default: %(default)s, for two cores)",
     )
     options = parser.parse_args()
-    if options.term < 10 or options.leaders < 1 or not all(0 <= outage <= 3600 for outage in options.outages or ()):
-        parser.error("--term must be at least 10, --leaders at least 1, and --outages between 0 and 3600")
+    if options.term < 10:
+        parser.error("--term must be at least 10")
+    if min(options.leaders, options.http_leaders) < 1:
+        parser.error("--leaders and --http-leaders must be at least 1")
+    if not all(0 <= outage <= 3600 for outage in options.outages or ()):
+        parser.error("--outages must be between 0 and 3600")
     options.clients, options.paths = list(dict.fromkeys(options.clients)), list(dict.fromkeys(options.paths))
     return options
 
@@ -103,30 +122,44 @@ def sweep(rounds: Rounds, options: argparse.Namespace) -> Results:
         f"Measuring outages of {', '.join(f'{outage:g}' for outage in outages)} s with a term of {options.term} s",
         flush=True,
     )
+
+    def is_open(trial: Trial) -> bool:
+        return not is_settled(list(cell(results, trial.client, trial.path).values()))
+
+    sizes = Sizes(usual=options.leaders, share=options.http_leaders)
     for outage in outages:
-        results |= rounds.measure(
-            [
-                trial
-                for trial in trials
-                if trial.outage == outage and not is_settled([*cell(results, trial.client, trial.path).values()])
-            ],
-            options.leaders,
-        )
+        results |= rounds.measure([trial for trial in trials if trial.outage == outage and is_open(trial)], sizes)
     return results
 
 
-def print_tables(results: Results, options: argparse.Namespace) -> None:
-    def text(client: str, path: str, side: str) -> str:
-        tallies = {outage: getattr(result, side) for outage, result in cell(results, client, path).items()}
-        longest = survived(tallies)
-        return f"{'none' if longest is None else f'{longest:g}'} ({sum(tally.stopped for tally in tallies.values())})"
+def longest_outage(tallies: dict[float, Tally]) -> str:
+    longest, stops = survived(tallies), sum(tally.stopped for tally in tallies.values())
+    return f"{'none' if longest is None else f'{longest:g}'} ({stops})"
 
-    print("\nThe longest outage in seconds that all leaders survived, and in parentheses the stops in all outages:\n")
-    for side in "release", "candidate":
-        print_table(
-            [f"{side.title()}: {getattr(options, side)}", *options.paths],
-            [[client, *(text(client, path, side) for path in options.paths)] for client in options.clients],
-        )
+
+def print_tables(results: Results, options: argparse.Namespace) -> None:
+    def print_both_builds(title: str, paths: list[str], describe: Callable[[dict[float, Tally]], str]) -> None:
+        def text(client: str, path: str, side: str) -> str:
+            return describe({outage: getattr(result, side) for outage, result in cell(results, client, path).items()})
+
+        if not paths:
+            return
+        print(f"{title}:\n")
+        for side in "release", "candidate":
+            rows = [[client, *(text(client, path, side) for path in paths)] for client in options.clients]
+            print_table([f"{side.title()}: {getattr(options, side)}", *paths], rows)
+
+    print()
+    print_both_builds(
+        "The longest outage in seconds that all leaders survived, and in parentheses the stops in all outages",
+        [path for path in options.paths if not PATHS[path].reports_share],
+        longest_outage,
+    )
+    print_both_builds(
+        "The share of leaders that stopped while one agent was out",
+        [path for path in options.paths if PATHS[path].reports_share],
+        lambda tallies: share(tallies.values()),
+    )
 
 
 def repeat(rounds: Rounds, results: Results, accepted: dict[tuple[str, str], float]) -> list[Verdict]:
@@ -145,8 +178,9 @@ def repeat(rounds: Rounds, results: Results, accepted: dict[tuple[str, str], flo
                 verdicts.append(verdict)
                 total = sum(repeats.pop(trial), Result())
                 print(
-                    f"{trial.client} on {trial.path}: {verdict.value}. In repeated outages of {trial.outage:g} s, {total.candidate.stopped} of "
-                    f"{total.candidate.leaders} leaders stopped, against {total.release.stopped} of {total.release.leaders} of the release.",
+                    f"{trial.client} on {trial.path}: {verdict.value}. In repeated outages of {trial.outage:g} s, "
+                    f"{total.candidate.stopped} of {total.candidate.leaders} leaders stopped, "
+                    f"against {total.release.stopped} of {total.release.leaders} of the release.",
                     flush=True,
                 )
     return verdicts
@@ -162,18 +196,13 @@ def compare(options: argparse.Namespace) -> bool:
     )
     with contextlib.ExitStack() as stack:
         deployment = Deployment(pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())), stack)
-        rounds = Rounds(
-            deployment,
-            stack.enter_context(contextlib.closing(Leaders(deployment, options.term))),
-            builds,
-            options.at_once,
-        )
+        leaders = stack.enter_context(contextlib.closing(Leaders(deployment, options.term)))
+        rounds = Rounds(deployment, leaders, builds, options.at_once)
         results = sweep(rounds, options)
         print_tables(results, options)
         is_worse = Verdict.WORSE in repeat(rounds, results, accepted)
-    print(
-        f"The candidate is {'' if is_worse else 'not '}clearly worse than the release ({time.monotonic() - began:.0f} s)."
-    )
+    elapsed_s = time.monotonic() - began
+    print(f"The candidate is {'' if is_worse else 'not '}clearly worse than the release ({elapsed_s:.0f} s).")
     return is_worse
 
 

@@ -1,4 +1,8 @@
-"""HAProxy, with a frontend for each leader, so that the leaders of both builds reach the same agents in the same order."""
+"""HAProxy between the leaders and the agents.
+
+Unless its path is shared, each leader has its own frontend, so that the leaders of both builds reach the same agents in
+the same order.
+"""
 
 import contextlib
 import socket
@@ -19,6 +23,9 @@ defaults
     timeout connect 5s
     timeout client 1h
     timeout server 1h"""
+# The manual's settings for HTTP mode, which also need `proto h2` on each server.
+HTTP_MODE = ("mode http", "option abortonclose", "option http-no-delay", "http-reuse always")
+BACKLOG = 4096
 COMMANDS_PER_LINE = 100  # HAProxy's buffer limits the length of a line
 
 
@@ -30,13 +37,14 @@ class Balancer(Program):
     def __init__(self, deployment: Deployment, stack: contextlib.ExitStack) -> None:
         super().__init__()
         self.deployment, self.stack = deployment, stack
-        self.lost = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=4096))
+        self.lost = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=BACKLOG))
         self.ports = {
             LOST: self.lost.getsockname()[1],
             **{name: agent.http_port for name, agent in deployment.agents.items()},
         }
         self.listeners: list[socket.socket] = []
         self.later: list[str] = []
+        self.shared_urls: dict[Path, str] = {}
         self.admin_port = free_port()
         self.lines = [HEAD.format(port=self.admin_port)]
         for name, options in CHECKS.items():
@@ -48,14 +56,15 @@ class Balancer(Program):
         self.probe_url = self.add_frontend(Path("", AGENTS[:1]), AGENTS[:1])
 
     def add_frontend(self, path: Path, servers: tuple[str, ...]) -> str:
-        self.listeners.append(listener := self.stack.enter_context(socket.create_server(("127.0.0.1", 0))))
+        listener = self.stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=BACKLOG))
+        self.listeners.append(listener)
         name = f"frontend-{len(self.listeners)}"
-        self.lines += [f"listen {name}", f"bind fd@{listener.fileno()}"]
+        self.lines += [f"listen {name}", f"bind fd@{listener.fileno()}", *(HTTP_MODE if path.is_http else ())]
         for server in servers:
+            protocol = "proto h2" if path.is_http else ""
             track = f"track {path.checks}/{server}" if path.checks and server != LOST else ""
-            self.lines.append(
-                f"server {server} 127.0.0.1:{self.ports[server]} {track} {'disabled' if server in path.later else ''}"
-            )
+            state = "disabled" if server in path.later else ""
+            self.lines.append(f"server {server} 127.0.0.1:{self.ports[server]} {protocol} {track} {state}")
         self.later += [f"{name}/{server}" for server in path.later]
         return f"http://127.0.0.1:{listener.getsockname()[1]}"
 
@@ -63,13 +72,15 @@ class Balancer(Program):
         """Returns the leader's endpoints. `turn` selects its first server."""
         if path.is_secure:
             return self.deployment.secure_url
+        if path.is_shared:
+            if path not in self.shared_urls:
+                self.shared_urls[path] = self.add_frontend(path, path.servers)
+            return self.shared_urls[path]
         first = turn % len(path.servers)
         servers = path.servers[first:] + path.servers[:first]
-        return (
-            ",".join(self.add_frontend(path, (server,)) for server in servers)
-            if path.is_listed
-            else self.add_frontend(path, servers)
-        )
+        if path.is_listed:
+            return ",".join(self.add_frontend(path, (server,)) for server in servers)
+        return self.add_frontend(path, servers)
 
     def start(self) -> None:
         config = self.deployment.directory / "haproxy.cfg"
@@ -88,13 +99,9 @@ class Balancer(Program):
 
     def admit_later_servers(self) -> None:
         for first in range(0, len(self.later), COMMANDS_PER_LINE):
+            commands = ";".join(f"enable server {server}" for server in self.later[first : first + COMMANDS_PER_LINE])
             with socket.create_connection(("127.0.0.1", self.admin_port), 30) as admin, admin.makefile() as response:
-                admin.sendall(
-                    ";".join(
-                        f"enable server {server}" for server in self.later[first : first + COMMANDS_PER_LINE]
-                    ).encode()
-                    + b"\n"
-                )
+                admin.sendall(f"{commands}\n".encode())
                 assert not (error := response.read().strip()), f"HAProxy rejected a command: {error}"
 
     def probe(self) -> None:

@@ -1,6 +1,7 @@
-"""cpu_limit.py PID CORES: limits the CPU time of a process until it is killed. The caller must then send that process SIGCONT.
+"""cpu_limit.py PID CORES: limits the CPU time of a process until it is killed.
 
-Like a container's quota, it stops the process for the rest of each period. Unlike a control group, it needs no privileges.
+The caller must then send that process SIGCONT. Like a container's quota, the limit stops the process for the rest of
+each period. Unlike a control group, it needs no privileges.
 """
 
 import os

@@ -5,37 +5,35 @@ import pathlib
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from harness.agent import Agent
 from harness.faulty_link import FaultyLink
 from harness.ports import free_port
 from harness.program import Program, wait_for
 from harness.redis import Server
-from survival.paths import AGENTS, SECURE, STORELESS
+from survival.paths import AGENTS, SECURE, SILENT, STORELESS, Fault
 
 SECURE_CORES = 0.1
+# The manual's sizing assumes an RSA key, whose handshake costs more than that of the tests' keys.
+NEW_CERTIFICATE = (
+    "openssl req -x509 -nodes -newkey rsa:2048 -subj /CN=agent -addext subjectAltName=IP:127.0.0.1 "
+    "-keyout tls.key -out tls.crt"
+)
 
 
 class Deployment:
-    """The agents reach one Redis server through links. An outage closes their connections and loses no data."""
+    """The agents reach one Redis server through links. No outage loses data."""
 
     def __init__(self, directory: pathlib.Path, stack: contextlib.ExitStack) -> None:
         self.directory, self.ca_file = directory, directory / "tls.crt"
-        # The manual's sizing assumes an RSA key, whose handshake costs more than that of the tests' keys.
-        subprocess.run(
-            "openssl req -x509 -nodes -newkey rsa:2048 -subj /CN=agent -addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt".split(),
-            cwd=directory,
-            check=True,
-            capture_output=True,
-            timeout=60,
-        )
-        redis = Server(directory / "redis").start()
+        subprocess.run(NEW_CERTIFICATE.split(), cwd=directory, check=True, capture_output=True, timeout=60)
+        self.redis = redis = Server(directory / "redis").start()
         stack.callback(redis.stop)
         self.link, self.storeless_link = FaultyLink(redis), FaultyLink(redis)
         stack.callback(self.link.stop)
         stack.callback(self.storeless_link.stop)
-        self.agents = {name: self.new_agent(name, self.link) for name in AGENTS}
+        self.agents = {name: self.new_agent(name, self.link) for name in (*AGENTS, SILENT)}
         self.agents[STORELESS] = self.new_agent(STORELESS, self.storeless_link)
         self.agents[SECURE] = secure = self.new_agent(
             SECURE,
@@ -50,13 +48,11 @@ class Deployment:
             agent.spawn()
             stack.callback(agent.kill)
         self.restore()
-        wait_for(
-            lambda: (
-                self.agents["a"].json("POST", "/election/first", {"candidate": "a", "term": 1000})[1].get("elected")
-            ),
-            "the end of the hold-off",
-            30,
-        )
+        wait_for(self.can_elect, "the end of the hold-off", 30)
+
+    def can_elect(self) -> bool:
+        _, response = self.agents["a"].json("POST", "/election/first", {"candidate": "a", "term": 1000})
+        return bool(response.get("elected"))
 
     def new_agent(self, name: str, link: FaultyLink, **settings: object) -> Agent:
         return Agent(self.directory / name, DRIVER="redis", REDIS_URLS=link.url, **settings)
@@ -68,19 +64,28 @@ class Deployment:
             agent.wait_for(agent.ready, f"the agent {name} to be ready")
             agent.log.clear()
 
-    @contextlib.contextmanager
-    def outage(self, seconds: float) -> Iterator[None]:
-        """The outage begins on entry. The agent STORELESS stays without its store until the exit."""
-        timer = threading.Timer(seconds, self.link.heal)
-        self.storeless_link.partition()
-        if seconds:
+    def inject(self, fault: Fault) -> Callable[[], None]:
+        """Returns the function that ends the fault."""
+        if fault is Fault.DISCONNECTED_STORE:
             self.link.partition()
-        timer.start()
-        try:
+            return self.link.heal
+        frozen = self.redis if fault is Fault.SILENT_STORE else self.agents[SILENT]
+        frozen.pause()
+        return frozen.go_on
+
+    @contextlib.contextmanager
+    def outage(self, fault: Fault, seconds: float) -> Iterator[None]:
+        """The outage begins on entry. The agent STORELESS stays without its store until the exit."""
+        with contextlib.ExitStack() as stack:
+            self.storeless_link.partition()
+            stack.callback(self.storeless_link.heal)
+            if seconds:
+                end_fault = self.inject(fault)
+                stack.callback(end_fault)
+                timer = threading.Timer(seconds, end_fault)
+                timer.start()
+                stack.callback(timer.cancel)
             yield
-        finally:
-            timer.cancel()
-            self.storeless_link.heal()
 
     @contextlib.contextmanager
     def cpu_limit(self) -> Iterator[None]:

@@ -1,4 +1,7 @@
-"""Leaders with default settings. Each is a process with an election of its own, because a library's elections share connections."""
+"""Leaders with default settings.
+
+Each is a process with an election of its own, because a library's elections share connections.
+"""
 
 import collections
 import concurrent.futures
@@ -17,15 +20,15 @@ elections = (f"election-{number}" for number in itertools.count())
 
 
 def head_start(client: str, term: int, position: float) -> float:
-    """Returns how long before the outage a leader starts. At position 0 it is about to renew then, and toward 1 it has just renewed."""
-    if client in (
-        "libelection",
-        "electctl",
-    ):  # These renew every 0.5 and 1 s. The whole seconds only spread the cost of starting them.
+    """Returns how long before the outage a leader starts.
+
+    At position 0 it is about to renew then, and toward 1 it has just renewed.
+    """
+    if client in ("libelection", "electctl"):
+        # These renew every 0.5 and 1 s. The whole seconds only spread the cost of starting them.
         return 2 + int(3 * position) + (0.45 if client == "libelection" else 0.9) * (1 - position)
-    interval = (
-        term / 3 - 0.1 if client == "sidecar" else term * 0.3 - 0.05
-    )  # A library draws its interval from 0.3 to 0.33 terms.
+    # A library draws its interval from 0.3 to 0.33 terms.
+    interval = term / 3 - 0.1 if client == "sidecar" else term * 0.3 - 0.05
     return interval - (interval - MIN_AGE_S) * position
 
 
@@ -118,7 +121,7 @@ class Leaders:
         return self.active[-1]
 
     def prepare(self, wanted: Sequence[tuple[Build, str]]) -> None:
-        """Starts the processes that are missing, and lets each lead once, so that loading its code does not delay the round."""
+        """Starts the missing processes, and lets each lead once, so that loading its code does not delay the round."""
         counts = collections.Counter(
             (build.commands[client], client) for build, client in wanted if client in sdk.LANGUAGES and client != "go"
         )

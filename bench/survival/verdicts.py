@@ -1,19 +1,23 @@
-"""Decides whether a round counts, which cells need a second look, and whether the candidate is worse in them. It does no I/O."""
+"""Decides whether a round counts, which cells to repeat, and whether the candidate is worse. It does no I/O."""
 
 import collections
 import dataclasses
 import enum
 import itertools
 import math
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
+
+from survival.paths import PATHS
 
 MAX_DELAY_S = 0.5
 MAX_CHANCE = 0.01
+SUSPECT_CHANCE = 0.15  # Three stops among ten leaders, against none, have a chance of 0.11.
 MAX_REPEATS = 3
 
-# By release, client and path: the shortest outage, with the default term, in which more stops are an accepted cost. That release left an
-# agent without a store about 0.5 s sooner, because it sent a renewal on a connection that it had not tried.
+# By release, client and path: the shortest outage, with the default term, in which more stops are an accepted cost.
+# That release left an agent without a store about 0.5 s sooner, because it sent a renewal on a connection that it had
+# not tried.
 ACCEPTED: dict[str, dict[tuple[str, str], float]] = {
     "0.9p1": {("libelection", "storeless"): 6, ("electctl", "storeless"): 7}
 }
@@ -65,7 +69,8 @@ def rejection(results: Results, started: int, delay_s: float) -> str | None:
         return f"the machine was {delay_s:.1f} s late"
     for trial, result in results.items():
         if (elected := min(result.release.leaders, result.candidate.leaders)) < started * 2 / 3:
-            return f"only {elected} of {started} {trial.client} clients of a build led on {trial.path} when the outage began"
+            clients = f"{elected} of {started} {trial.client} clients of a build"
+            return f"only {clients} led on {trial.path} when the outage began"
     return None
 
 
@@ -73,6 +78,12 @@ def survived(tallies: dict[float, Tally]) -> float | None:
     """Returns the longest outage up to which no leader stopped."""
     fatal = min((outage for outage, tally in tallies.items() if tally.stopped), default=math.inf)
     return max((outage for outage in tallies if outage < fatal), default=None)
+
+
+def share(tallies: Collection[Tally]) -> str:
+    """Formats the share of the leaders that stopped, in all outages together."""
+    stopped, leaders = sum(tally.stopped for tally in tallies), sum(tally.leaders for tally in tallies)
+    return f"{stopped / leaders:.0%} ({stopped} of {leaders})"
 
 
 def several(result: Result) -> int:
@@ -90,22 +101,33 @@ def is_accepted(trial: Trial, accepted: dict[tuple[str, str], float]) -> bool:
     return trial.outage >= accepted.get((trial.client, trial.path), math.inf)
 
 
+def is_suspect(path: str, worse: Sequence[Result]) -> bool:
+    """`worse` has the outages of one cell in which the candidate had more stops."""
+    total = sum(worse, Result())
+    # A fault that stops only about half of the leaders would often stay below several().
+    is_unlikely = PATHS[path].reports_share and chance(total) < SUSPECT_CHANCE
+    return is_unlikely or total.excess >= several(worse[0])
+
+
 def suspects(results: Results, accepted: dict[tuple[str, str], float]) -> list[Trial]:
-    """Returns the worst outage of each cell in which the candidate had more stops. An accepted cost is returned apart, so that it hides no other."""
+    """Returns the worst outage of each cell in which the candidate had more stops.
+
+    An accepted cost is returned apart, so that it hides no other.
+    """
     cells = collections.defaultdict(list)
     for trial in sorted(results):
         if results[trial].excess > 0:
             cells[trial.client, trial.path].append(trial)
     found = []
     for cell in cells.values():
-        if sum(results[trial].excess for trial in cell) >= several(results[cell[0]]):
+        if is_suspect(cell[0].path, [results[trial] for trial in cell]):
             parts = itertools.groupby(cell, lambda trial: is_accepted(trial, accepted))
             found += [max(part, key=lambda trial: results[trial].excess) for _, part in parts]
     return found
 
 
 def chance(result: Result) -> float:
-    """Returns the probability that the candidate has this many of the stops, or more, if the builds are equal (Fisher's exact test)."""
+    """Fisher's exact test: the probability that an equal candidate has this many of the stops, or more."""
     release, candidate = result.release, result.candidate
     stops = release.stopped + candidate.stopped
     ways = sum(
@@ -116,7 +138,10 @@ def chance(result: Result) -> float:
 
 
 def judge(repeats: Sequence[Result], is_accepted_cost: bool) -> Verdict | None:
-    """Returns None if the trial needs another repeat. The round that raised the suspicion does not count, because it was picked for its result."""
+    """Returns None if the trial needs another repeat.
+
+    The round that raised the suspicion does not count, because it was picked for its result.
+    """
     total = sum(repeats, Result())
     if chance(total) < MAX_CHANCE:
         return Verdict.ACCEPTED if is_accepted_cost else Verdict.WORSE
