@@ -418,6 +418,7 @@ def run(*args, env=None):
     (["--backend=agent", "--election=e", "--election-namespace=n"], "--agent=host:port"),
     (["--backend=agent", "--agent=ftp://x:1", "--election=e"], "--agent"),
     (["--backend=agent", "--agent=x:0", "--election=e"], "expected host:port"),
+    (["--backend=agent", "--agent=http://127.0.0.1:1/elect", "--election=e"], "a path is not supported"),
     (["--election=e"], "--election-namespace"),
     (["--elecion=e"], "did you mean --election?"),
     (["--election=e", "--election-namespace=n"], "kube"),

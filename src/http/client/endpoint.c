@@ -40,6 +40,10 @@ static const char *parse_endpoint(struct http_endpoint *endpoint, struct str tex
         return "only the Go, Java, Python and TypeScript libraries support local://; start an agent";
     } else {
         strip_scheme(endpoint, &text, &port);
+        const char *slash = text.n > 0 ? memchr(text.p, '/', text.n) : NULL;
+        if (slash != NULL && slash > text.p && slash[-1] != ':') { /* A colon ends an unknown scheme. */
+            return "a path is not supported; expected host:port";
+        }
         const char *problem = str_split_host(text, &host, &given_port);
         if (problem != NULL) {
             return problem;

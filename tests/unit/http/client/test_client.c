@@ -3,6 +3,7 @@
 
 #include "../dial.h"
 #include "http/client/client.h"
+#include "http/client/endpoint.h"
 
 #define SECOND_US INT64_C(1000000)
 
@@ -332,6 +333,35 @@ static void a_list_of_servers_is_checked(void **state)
     }
 }
 
+static void a_path_in_an_address_is_reported(void **state)
+{
+    static const struct {
+        const char *servers;
+        const char *problem;
+    } rows[] = {
+        {"http://a:8080/b", "a path is not supported"},
+        {"https://a/b/", "a path is not supported"},
+        {"http://[::1]:1/b", "a path is not supported"},
+        {"a:1,a:2/b", "a path is not supported"},
+        {"a:1/", "a path is not supported"},
+        {"http://a:b/", "the port must be"},
+        {"redis://a:1/0", "expected host:port"},
+        {"/run/agent.sock", "expected host:port"},
+        {"http://user:secret@a/b", "expected host:port without a user name"},
+        {"http://a:8080/,https://a/,unix:/run/agent.sock", ""},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct http_endpoint endpoints[HTTP_ENDPOINTS_MAX];
+        struct error error = ERROR_NONE;
+        unsigned n;
+        enum err err = http_endpoints_parse(endpoints, &n, str_of(rows[i].servers), 80, &error);
+        if (err != (rows[i].problem[0] != '\0' ? EA_CONFIG : EA_OK) ||
+            !str_starts(str_of(error.text), str_of(rows[i].problem))) {
+            fail_msg("%s: %s", rows[i].servers, error.text);
+        }
+    }
+}
+
 static int tear_down(void **state)
 {
     buf_fini(&scene.told);
@@ -352,6 +382,7 @@ int main(void)
         cmocka_unit_test(what_meets_a_closed_connection_is_sent_anew),
         cmocka_unit_test(a_token_is_shown_to_servers_and_in_no_message),
         cmocka_unit_test(a_list_of_servers_is_checked),
+        cmocka_unit_test(a_path_in_an_address_is_reported),
     };
     return cmocka_run_group_tests(tests, dial_set_up, tear_down);
 }
