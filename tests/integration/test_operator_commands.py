@@ -234,7 +234,61 @@ def test_only_typos_are_reported_once_a_target_is_selected(option):
     assert warnings(*words, ELECTCTL_KEY_PREFX="x") == ["ELECTCTL_KEY_PREFX: unknown variable; did you mean ELECTCTL_KEY_PREFIX?"]
 
 
+OTHER_PREFIX = {"EA_STORE": SECRET_URL, "EA_KEY_PREFIX": "billing"}
+
+
+@pytest.mark.parametrize("env, advice", [
+    ({}, "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX"),
+    ({"EA_KEY_PREFIX": ""}, "ELECTCTL_STORE"),
+    ({"EA_KEY_PREFIX": "", "EA_REDIS_PREFIX": "billing"}, "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX"),
+    ({"EA_REDIS_PREFIX": "billing"}, "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX"),
+    ({"EA_STORE": "", "EA_REDIS_URLS": SECRET_URL}, "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX"),
+    ({"ELECTCTL_KEY_PREFIX": "billing"}, "ELECTCTL_STORE"),
+    ({"EA_REDIS_MODE": "cluster"}, "ELECTCTL_STORE, ELECTCTL_KEY_PREFIX and ELECTCTL_REDIS_MODE"),
+    ({"EA_REDIS_MODE": "cluster", "EA_KEY_PREFIX": ""}, "ELECTCTL_STORE and ELECTCTL_REDIS_MODE"),
+])
+def test_advice_to_select_the_store_names_every_variable(env, advice):
+    (warning,) = (line for line in warnings(*RUN, **OTHER_PREFIX | env) if line.startswith("EA_"))
+    assert warning.endswith(f"to select another destination, set {advice}")
+    assert Electctl().run(*RUN, host="none", **OTHER_PREFIX | env)[2].endswith(f"a store or an agent; set {advice}\n")
+
+
+def both_stores(url):
+    return {"EA_STORE": url, "ELECTCTL_STORE": url}
+
+
+@pytest.mark.parametrize("options, env, ignored", [
+    ([], {}, "EA_KEY_PREFIX"),
+    (["--store", SECRET_URL], {"ELECTCTL_STORE": ""}, "EA_KEY_PREFIX"),
+    ([], {"ELECTCTL_STORE": "", "ELECTCTL_REDIS": SECRET_URL}, "EA_KEY_PREFIX"),
+    ([], {"EA_STORE": "", "EA_STORE_URL": SECRET_URL}, "EA_KEY_PREFIX"),
+    ([], {"EA_STORE": "", "EA_REDIS_URLS": SECRET_URL}, "EA_KEY_PREFIX"),
+    ([], {"EA_REDIS_PREFIX": "old"}, "EA_KEY_PREFIX"),
+    ([], {"EA_KEY_PREFIX": "", "EA_REDIS_PREFIX": "billing"}, "EA_REDIS_PREFIX"),
+    ([], {"EA_KEY_PREFIX": "election.ela"}, "EA_KEY_PREFIX"),  # Redis has no schemas
+    ([], {**both_stores("postgres://127.0.0.1:1/app"), "EA_KEY_PREFIX": "election.billing"}, "EA_KEY_PREFIX"),
+    ([], {**both_stores("postgres://127.0.0.1:1/app"), "EA_KEY_PREFIX": "election.ela"}, None),
+    ([], {"EA_KEY_PREFIX": "ela", "EA_REDIS_PREFIX": "old"}, None),
+    ([], {"EA_KEY_PREFIX": ""}, None),
+    ([], {"EA_STORE": "redis://127.0.0.1:2"}, None),
+    ([], {"EA_STORE": ""}, None),
+    ([], {"ELECTCTL_KEY_PREFIX": "ela"}, None),
+    (["--key-prefix=ela"], {}, None),
+    (["--redis-prefix=cron"], {}, None),
+    (["--host=127.0.0.1:1"], {}, None),
+])
+def test_ignored_key_prefix_is_reported_unless_the_setup_is_correct(options, env, ignored):
+    expected = [f'{ignored}: using the default key prefix "ela" on the same store; set ELECTCTL_KEY_PREFIX'] if ignored else []
+    assert warnings("run", *options, *RUN[1:], **OTHER_PREFIX | both_stores(SECRET_URL) | env) == expected
+
+
 # --- messages ---
+
+
+def test_a_path_in_an_address_is_reported():
+    for words in ("elect", "leader", "job"), ("run", "job", "--", "true"), ("bench", "http"), ("doctor",):
+        code, out, err = Electctl().run(*words, host="http://127.0.0.1:1/elect")
+        assert code != YES and "a path is not supported" in out + err, (words, out, err)
 
 
 def test_invisible_characters_are_escaped_in_json_and_in_messages(agent):

@@ -77,16 +77,16 @@ enum err destination_resolve(struct invocation *invocation, char *const *env, de
                              struct error *error)
 {
     enum err err = EA_OK;
+    bool accepts_store = command_accepts_store(invocation->command);
     invocation->destination = destination_choose(invocation, env, has_agent);
     switch (invocation->destination) {
     case DESTINATION_UNUSED:
         return EA_OK;
     case DESTINATION_MISSING:
-        return error_set(error, EA_CONFIG, "the host is " DESTINATION_NO_HOST ", but electctl %s requires %s",
-                         invocation->command->name,
-                         command_accepts_store(invocation->command)
-                             ? "a store or an agent; set ELECTCTL_STORE"
-                             : "an agent; pass --host");
+        return error_set(
+            error, EA_CONFIG, "the host is " DESTINATION_NO_HOST ", but electctl %s requires %s%s",
+            invocation->command->name, accepts_store ? "a store or an agent; set " : "an agent; pass ",
+            accepts_store ? replica_shell_advice(invocation, env) : "--host");
     case DESTINATION_FALLBACK_STORE:
         (void)fprintf(stderr, "electctl: using %s, because no agent responds at %s\n",
                       settings_store_name(invocation), invocation->global->host);

@@ -4,6 +4,8 @@
 #include "base/mem.h"
 #include "base/postgres_url.h"
 #include "config/store_url.h"
+#include "electctl/destination/destination.h"
+#include "electctl/destination/settings.h"
 
 /* An alias follows the variable that overrides it. */
 static const struct agent_variable {
@@ -49,4 +51,33 @@ enum err replica_shell_apply(struct invocation *invocation, char *const *env, st
         }
     }
     return err;
+}
+
+static struct str prefix_variable(char *const *env)
+{
+    return str_of(env_get(env, STR("EA_KEY_PREFIX"))).n > 0 ? STR("EA_KEY_PREFIX") : STR("EA_REDIS_PREFIX");
+}
+
+const char *replica_shell_advice(const struct invocation *invocation, char *const *env)
+{
+    bool needs_prefix = str_of(env_get(env, prefix_variable(env))).n > 0 && !settings_has_prefix(invocation);
+    if (str_of(env_get(env, STR("EA_REDIS_MODE"))).n > 0) {
+        return needs_prefix ? "ELECTCTL_STORE, ELECTCTL_KEY_PREFIX and ELECTCTL_REDIS_MODE"
+                            : "ELECTCTL_STORE and ELECTCTL_REDIS_MODE";
+    }
+    return needs_prefix ? "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX" : "ELECTCTL_STORE";
+}
+
+bool replica_shell_ignores_prefix(const struct invocation *invocation, char *const *env, struct str name)
+{
+    struct election_config config;
+    struct str prefix = str_of(env_get(env, prefix_variable(env)));
+    struct str url = store_url(env).n > 0 ? store_url(env) : str_of(env_get(env, STR("EA_REDIS_URLS")));
+    /* On PostgreSQL, the default prefix also finds its tables in another schema. */
+    bool is_default = prefix.n == 0 || str_eq(prefix, STR("ela")) ||
+                      (postgres_url_form(url, NULL) != POSTGRES_FORM_NONE && str_ends(prefix, STR(".ela")));
+    return str_eq(name, prefix_variable(env)) && !is_default &&
+           destination_is_store(invocation->destination) && !settings_has_prefix(invocation) &&
+           settings_for_store(&config, invocation, &(struct error){0}) == EA_OK &&
+           str_eq(url, str_of(config.store));
 }

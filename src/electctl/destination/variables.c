@@ -6,6 +6,8 @@
 #include "config/store_url.h"
 #include "config/suggest.h"
 #include "electctl/destination/destination.h"
+#include "electctl/destination/replica_shell.h"
+#include "electctl/destination/settings.h"
 
 #define SHOWN_BYTES 80
 #define TYPOS_MAX   2
@@ -51,16 +53,21 @@ static const char *equivalent_variable(struct str name, struct str value)
 }
 
 /*
- * Appends the reason why a variable has no effect, or nothing. If a destination is selected, only typos are
- * reported, because other variables can be meant for a calling script or for the command of `run`.
+ * Appends the reason why a variable has no effect, or nothing. If a destination is selected, only typos and a key
+ * prefix are reported, because other variables can be meant for a calling script or for the command of `run`.
  */
-static void describe(const struct invocation *invocation, struct str name, struct str value, struct buf *out)
+static void describe(const struct invocation *invocation, char *const *env, struct str name, struct str value,
+                     struct buf *out)
 {
     const char *closest = closest_variable(name);
     const char *equivalent = equivalent_variable(name, value);
     bool is_store = str_eq(name, STR("ELECTCTL_STORE")) || str_eq(name, STR("ELECTCTL_REDIS"));
+    bool suggests_store =
+        str_eq(str_of(equivalent), STR("ELECTCTL_STORE")) && command_accepts_store(invocation->command);
     if (closest != NULL && !str_eq(name, str_of(closest))) {
         buf_format(out, "unknown variable; did you mean %s?", closest);
+    } else if (replica_shell_ignores_prefix(invocation, env, name)) {
+        buf_format(out, "using the default key prefix \"ela\" on the same store; set ELECTCTL_KEY_PREFIX");
     } else if (invocation->destination != DESTINATION_DEFAULT_AGENT) {
         return;
     } else if (value.n == 0 && (is_store || str_eq(name, STR("ELECTCTL_HOST")))) {
@@ -71,9 +78,10 @@ static void describe(const struct invocation *invocation, struct str name, struc
             invocation->command->name);
     } else if (is_store) {
         buf_format(out, "electctl %s requires an agent; set ELECTCTL_HOST", invocation->command->name);
-    } else if (equivalent != NULL) {
+    } else if (equivalent != NULL &&
+               !(suggests_store && settings_store_source(invocation) != OPTION_DEFAULT)) {
         buf_format(out, "to select another destination, set %s",
-                   command_accepts_store(invocation->command) ? equivalent : "ELECTCTL_HOST");
+                   suggests_store ? replica_shell_advice(invocation, env) : "ELECTCTL_HOST");
     } else if (closest == NULL && str_starts(name, STR("ELECTCTL_"))) {
         buf_format(out, "unknown variable; set ELECTCTL_STORE or ELECTCTL_HOST");
     }
@@ -82,11 +90,11 @@ static void describe(const struct invocation *invocation, struct str name, struc
 void variables_warn(const struct invocation *invocation, char *const *env)
 {
     bool falls_back = invocation->destination == DESTINATION_DEFAULT_AGENT;
-    for (; env != NULL && *env != NULL; env++) {
+    for (char *const *entry = env; entry != NULL && *entry != NULL; entry++) {
         struct str name;
-        struct str value = str_of(option_split(*env, &name));
+        struct str value = str_of(option_split(*entry, &name));
         struct buf reason = BUF_EMPTY;
-        describe(invocation, name, value, &reason);
+        describe(invocation, env, name, value, &reason);
         if (reason.n > 0) {
             char shown[SHOWN_BYTES];
             (void)str_escape(name, shown, sizeof shown);

@@ -3,6 +3,8 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -178,11 +180,34 @@ static void the_settings_come_from_the_destination(void **state)
     }
 }
 
+static void a_store_variable_that_is_set_is_not_suggested(void **state)
+{
+    char warnings[512] = "";
+    struct error error;
+    struct command_line line;
+    FILE *captured = tmpfile();
+    int original = dup(STDERR_FILENO);
+    assert_non_null(captured);
+    parse(&line, "elect leaders" STORE REPLICA);
+    will_return(has_agent, true);
+    assert_int_equal(dup2(fileno(captured), STDERR_FILENO), STDERR_FILENO);
+    enum err err = destination_resolve(&line.invocation, line.env, has_agent, &error);
+    assert_int_equal(dup2(original, STDERR_FILENO), STDERR_FILENO);
+    assert_true(pread(fileno(captured), warnings, sizeof warnings - 1, 0) > 0);
+    assert_int_equal(close(original), 0);
+    assert_int_equal(fclose(captured), 0);
+    free_line(&line);
+    assert_int_equal(err, EA_OK);
+    assert_non_null(strstr(warnings, "ignoring ELECTCTL_STORE"));
+    assert_null(strstr(warnings, "set ELECTCTL_STORE"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_rule_the_options_and_one_probe_decide_the_destination),
         cmocka_unit_test(the_settings_come_from_the_destination),
+        cmocka_unit_test(a_store_variable_that_is_set_is_not_suggested),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
