@@ -1,4 +1,5 @@
 foreach path : [
+  'test_repeat',
   'test_response',
 ]
   name = path.replace('test_', '').replace('/', '_')
