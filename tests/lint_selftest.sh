@@ -76,6 +76,14 @@ printf 'import os\nprint(undefined)\n' >"$tmp/bad.py"
 pyflakes3 "$tmp/bad.py" >/dev/null && fail "pyflakes accepts a name that is none"
 printf 'def f(n: int) -> str:\n    return n\n' >"$tmp/bad.py"
 mypy --cache-dir "$tmp/mypy" "$tmp/bad.py" >/dev/null && fail "mypy accepts a number for a text"
+mkdir -p "$tmp/bench/survival"
+cp bench/ruff.toml "$tmp/bench"
+for file in outages.py survival/bad.py; do
+    printf 'x=1\n' >"$tmp/bench/$file"
+    PATH=$PATH:$PWD/.deps/ruff/bin ruff format --no-cache --diff "$tmp/bench" >"$tmp/out" 2>&1 && fail "ruff accepts an unformatted $file"
+    grep -q '^+x = 1' "$tmp/out" || fail "ruff does not report the layout of $file: $(cat "$tmp/out")"
+    rm "$tmp/bench/$file"
+done
 
 printf '.Dd November 24, 2026\n.Dt X 3\n.Os\n.Sh NAME\n.Nm x\n.Nd y\n.Sh DESCRIPTION\n.Bl -tag\n.It a\nb\n' >"$tmp/x.3"
 mandoc -T lint -W warning,stop "$tmp/x.3" >/dev/null && fail "mandoc accepts a list without an end"
