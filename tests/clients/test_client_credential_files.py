@@ -8,6 +8,7 @@ from fault_proxy import forward, replace
 from harness import sdk
 from job_programs import Slot
 from job_scenario import every_language, has_result, owed
+from scenario import ask
 
 pytestmark = pytest.mark.thorough
 
@@ -46,6 +47,59 @@ def test_a_leader_keeps_its_connection_if_the_ca_file_changes_before_the_certifi
     rig.renews(leader)
     rig.renews(leader)
     assert not leader.all("canceled") and "certificate" not in leader.output
+
+
+def leader_behind_relay(rig, home, settings=None, **options):
+    """Returns a leader, and a function that closes its connections. No renewal is due during the test."""
+    def disconnect():
+        relay.close()
+        rig.relay(port, port=relay.port)
+
+    port = int(rig.secure_agent(home, **settings or {}).rpartition(":")[2])
+    relay = rig.relay(port)
+    leader = rig.leader(f"https://localhost:{relay.port}", ca_file=home / "ca.crt", mode="supervise", **options)
+    ask(leader, "write_checkpoint before", "written")
+    return leader, disconnect
+
+
+@pytest.mark.parametrize("state, outcome", [("complete", "written"), ("empty", "retried"), ("truncated", "retried"),
+                                            ("unchanged", "auth"), ("wrong", "auth"), ("deleted", "auth")])
+def test_a_checkpoint_write_meets_a_certificate_of_a_new_ca(rig, pki, tmp_path, state, outcome):
+    home = shutil.copytree(pki, tmp_path / "pki")
+    ca_file, new_ca = home / "ca.crt", (pki / "other-ca.crt").read_text()
+    leader, disconnect = leader_behind_relay(rig, home)
+    install(home / "server.crt", pki / "false-server.crt")  # issued by the other CA
+    if state == "deleted":
+        ca_file.unlink()
+    elif state != "unchanged":
+        ca_file.write_text({"complete": new_ca, "empty": "", "truncated": new_ca[:200], "wrong": (pki / "client.crt").read_text()}[state])
+    disconnect()
+    leader.send("write_checkpoint after")
+    if outcome == "retried":
+        leader.wait_for(lambda: "cannot be reloaded" in leader.output or leader.all("error"), "the failed attempt")
+        assert not leader.all("error") and len(leader.all("written")) == 1, leader.output
+        ca_file.write_text(new_ca)
+    leader.wait_for(lambda: len(leader.all("written", "error")) == 2, "the result of the write")
+    assert [event.get("type") for event in leader.all("error")] == (["auth"] if outcome == "auth" else []), leader.output
+    assert not leader.all("canceled")
+
+
+@pytest.mark.parametrize("language", ["python"])
+def test_an_empty_ca_file_only_delays_the_new_client_certificate(rig, pki, tmp_path):
+    """Python loads all TLS files together, so it presents its previous certificate until the CA file is complete."""
+    home = shutil.copytree(pki, tmp_path / "pki")
+    install(home / "clients.crt", pki / "ca.crt")
+    env = {"ELECTION_TLS_CERT": home / "worker.crt", "ELECTION_TLS_KEY": home / "worker.key"}
+    leader, disconnect = leader_behind_relay(rig, home, {"TLS_CLIENT_CA": home / "clients.crt"}, env=env)
+    for target, source in ("worker.crt", "stranger.crt"), ("worker.key", "stranger.key"), ("clients.crt", "other-ca.crt"):
+        install(home / target, pki / source)
+    (home / "ca.crt").write_text("")
+    disconnect()
+    leader.send("write_checkpoint after")
+    leader.wait_for(lambda: "cannot be reloaded" in leader.output or leader.all("error"), "the failed attempt")
+    install(home / "ca.crt", pki / "ca.crt")
+    leader.wait_for(lambda: len(leader.all("written", "error")) == 2, "the result of the write")
+    assert not leader.all("error"), leader.output
 
 
 @every_language

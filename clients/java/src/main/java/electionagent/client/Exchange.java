@@ -14,8 +14,8 @@ final class Exchange implements AutoCloseable {
   /** Completes with the HTTP status once the response has ended. */
   final CompletableFuture<Integer> status = new CompletableFuture<>();
 
+  final Pool pool;
   private final Resources resources;
-  private final Pool pool;
   private final CompletableFuture<?> response;
 
   /**

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
@@ -55,12 +56,18 @@ final class TlsFiles {
     return trust;
   }
 
-  private void reread(Runnable load) {
+  /** Returns false if the CA file is being updated. A pipe or a deleted file stays unusable. */
+  synchronized boolean reloadCa() {
+    return caFile == null || !Files.isRegularFile(caFile) || reread(this::loadCa);
+  }
+
+  private boolean reread(Runnable load) {
     try {
       load.run();
       updateTrust();
+      return true;
     } catch (ConfigException ignored) {
-      // A file may be in the middle of an update, so its previous content stays in use.
+      return false; // a file may be in the middle of an update, so its previous content applies
     }
   }
 
