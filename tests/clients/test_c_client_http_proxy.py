@@ -34,6 +34,7 @@ def test_a_lone_leader_renews_at_the_agent_that_has_a_store(deployment: Deployme
     links = [deployment.link(redis) for _ in range(2)]
     agents = [deployment.agent(link.url) for link in links]
     leader = lead_through_nginx(deployment, candidate, client, *agents)
+    deployment.clock.advance(12)  # An agent that has not yet read the term from Redis delays its errors for 3 s.
     for link, agent in zip(links, agents):
         with outage(link):
             leader.wait_for(lambda: not agent.ready(), "the loss of the store")
