@@ -62,7 +62,7 @@ def leader_behind_relay(rig, home, settings=None, **options):
     return leader, disconnect
 
 
-@pytest.mark.parametrize("state, outcome", [("complete", "written"), ("empty", "retried"), ("truncated", "retried"),
+@pytest.mark.parametrize("state, outcome", [("complete", "written"), ("empty", "retried"), ("truncated", "retried"), ("truncated bundle", "retried"),
                                             ("unchanged", "auth"), ("wrong", "auth"), ("deleted", "auth")])
 def test_a_checkpoint_write_meets_a_certificate_of_a_new_ca(rig, pki, tmp_path, state, outcome):
     home = shutil.copytree(pki, tmp_path / "pki")
@@ -72,7 +72,8 @@ def test_a_checkpoint_write_meets_a_certificate_of_a_new_ca(rig, pki, tmp_path, 
     if state == "deleted":
         ca_file.unlink()
     elif state != "unchanged":
-        ca_file.write_text({"complete": new_ca, "empty": "", "truncated": new_ca[:200], "wrong": (pki / "client.crt").read_text()}[state])
+        ca_file.write_text({"complete": new_ca, "empty": "", "truncated": new_ca[:200], "truncated bundle": ca_file.read_text() + new_ca[:200],
+                            "wrong": (pki / "client.crt").read_text()}[state])
     disconnect()
     leader.send("write_checkpoint after")
     if outcome == "retried":

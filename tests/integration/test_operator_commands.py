@@ -246,6 +246,7 @@ OTHER_PREFIX = {"EA_STORE": SECRET_URL, "EA_KEY_PREFIX": "billing"}
     ({"ELECTCTL_KEY_PREFIX": "billing"}, "ELECTCTL_STORE"),
     ({"EA_REDIS_MODE": "cluster"}, "ELECTCTL_STORE, ELECTCTL_KEY_PREFIX and ELECTCTL_REDIS_MODE"),
     ({"EA_REDIS_MODE": "cluster", "EA_KEY_PREFIX": ""}, "ELECTCTL_STORE and ELECTCTL_REDIS_MODE"),
+    ({"EA_REDIS_MODE": "cluster", "EA_STORE": "postgres://127.0.0.1:1/app"}, "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX"),
 ])
 def test_advice_to_select_the_store_names_every_variable(env, advice):
     (warning,) = (line for line in warnings(*RUN, **OTHER_PREFIX | env) if line.startswith("EA_"))

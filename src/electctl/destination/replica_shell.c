@@ -61,7 +61,8 @@ static struct str prefix_variable(char *const *env)
 const char *replica_shell_advice(const struct invocation *invocation, char *const *env)
 {
     bool needs_prefix = str_of(env_get(env, prefix_variable(env))).n > 0 && !settings_has_prefix(invocation);
-    if (str_of(env_get(env, STR("EA_REDIS_MODE"))).n > 0) {
+    bool is_redis = postgres_url_form(store_url(env), NULL) == POSTGRES_FORM_NONE;
+    if (is_redis && str_of(env_get(env, STR("EA_REDIS_MODE"))).n > 0) {
         return needs_prefix ? "ELECTCTL_STORE, ELECTCTL_KEY_PREFIX and ELECTCTL_REDIS_MODE"
                             : "ELECTCTL_STORE and ELECTCTL_REDIS_MODE";
     }
