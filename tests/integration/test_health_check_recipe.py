@@ -44,12 +44,16 @@ def recommended(keyword, file):
 
 @pytest.mark.parametrize("mode, options, tls", [
     ("tcp", "", None), ("http", "", None), ("http", "proto h2", None),
-    ("tcp", "", "server"), ("http", "ssl", "server"), ("http", "ssl alpn h2 proto h2", "server"), ("tcp", "", "mutual")])
+    ("tcp", "", "server"), ("http", "ssl", "server"), ("http", "ssl alpn h2 proto h2", "server"), ("tcp", "", "mutual"), ("tcp", "", "admin")])
 def test_haproxy_readmits_an_agent_with_its_first_successful_check(agents, tmp_path, mode, options, tls):
     settings = {}
     if tls:
         certificates.make(tmp_path, "IP:127.0.0.1")
         settings = {"TLS_CERT": tmp_path / "server.crt", "TLS_KEY": tmp_path / "server.key"}
+    if tls == "admin":
+        settings |= {"ADMIN_PORT": free_port(), "ADMIN_TLS": "false"}
+        options += " " + recommended("port", "").replace("8081", str(settings["ADMIN_PORT"]))
+    elif tls:
         options += " " + recommended("check-ssl", tmp_path / "ca.crt")
     if tls == "mutual":
         settings["TLS_CLIENT_CA"] = tmp_path / "ca.crt"
