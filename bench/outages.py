@@ -43,7 +43,7 @@ from survival.verdicts import (  # noqa: E402
     suspects,
 )
 
-REPEATED_LEADERS = Sizes(usual=12, share=12)
+REPEATED_LEADERS = 12
 
 
 def parse_options() -> argparse.Namespace:
@@ -94,6 +94,12 @@ def parse_options() -> argparse.Namespace:
         default=180,
         help="the most leaders that run together, except on tls* (default: %(default)s, for two cores)",
     )
+    parser.add_argument(
+        "--tls-leaders", type=int, default=140, metavar="LEADERS", help="all leaders on tls* (default: %(default)s)"
+    )
+    parser.add_argument(
+        "--tls-cores", type=float, default=0.1, metavar="CORES", help="their agent's CPU limit (default: %(default)s)"
+    )
     options = parser.parse_args()
     if options.term < 10:
         parser.error("--term must be at least 10")
@@ -102,6 +108,8 @@ def parse_options() -> argparse.Namespace:
     if not all(0 <= outage <= 3600 for outage in options.outages or ()):
         parser.error("--outages must be between 0 and 3600")
     options.clients, options.paths = list(dict.fromkeys(options.clients)), list(dict.fromkeys(options.paths))
+    if options.tls_leaders < 2 * len(options.clients) or not options.tls_cores > 0:
+        parser.error("--tls-leaders must be at least 2 for each client, and --tls-cores greater than 0")
     return options
 
 
@@ -126,7 +134,7 @@ def sweep(rounds: Rounds, options: argparse.Namespace) -> Results:
     def is_open(trial: Trial) -> bool:
         return not is_settled(list(cell(results, trial.client, trial.path).values()))
 
-    sizes = Sizes(usual=options.leaders, share=options.http_leaders)
+    sizes = Sizes(usual=options.leaders, share=options.http_leaders, secure=options.tls_leaders)
     for outage in outages:
         results |= rounds.measure([trial for trial in trials if trial.outage == outage and is_open(trial)], sizes)
     return results
@@ -162,7 +170,7 @@ def print_tables(results: Results, options: argparse.Namespace) -> None:
     )
 
 
-def repeat(rounds: Rounds, results: Results, accepted: dict[tuple[str, str], float]) -> list[Verdict]:
+def repeat(rounds: Rounds, results: Results, accepted: dict[tuple[str, str], float], sizes: Sizes) -> list[Verdict]:
     """Repeats the trials in which the candidate had more stops, with more leaders, until each has a verdict."""
     repeats: dict[Trial, list[Result]] = {trial: [] for trial in suspects(results, accepted)}
     verdicts = []
@@ -171,7 +179,7 @@ def repeat(rounds: Rounds, results: Results, accepted: dict[tuple[str, str], flo
             "Repeating " + ", ".join(f"{trial.client} on {trial.path} for {trial.outage:g} s" for trial in repeats),
             flush=True,
         )
-        latest = rounds.measure(list(repeats), REPEATED_LEADERS)
+        latest = rounds.measure(list(repeats), sizes)
         for trial in list(repeats):
             repeats[trial].append(latest[trial])
             if verdict := judge(repeats[trial], is_accepted(trial, accepted)):
@@ -195,12 +203,14 @@ def compare(options: argparse.Namespace) -> bool:
         (costs for name, costs in ACCEPTED.items() if COMMITS[name] == builds[0].commit and options.term == TERM), {}
     )
     with contextlib.ExitStack() as stack:
-        deployment = Deployment(pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())), stack)
+        directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        deployment = Deployment(directory, stack, options.tls_cores)
         leaders = stack.enter_context(contextlib.closing(Leaders(deployment, options.term)))
         rounds = Rounds(deployment, leaders, builds, options.at_once)
         results = sweep(rounds, options)
         print_tables(results, options)
-        is_worse = Verdict.WORSE in repeat(rounds, results, accepted)
+        sizes = Sizes(usual=REPEATED_LEADERS, share=REPEATED_LEADERS, secure=options.tls_leaders)
+        is_worse = Verdict.WORSE in repeat(rounds, results, accepted, sizes)
     elapsed_s = time.monotonic() - began
     print(f"The candidate is {'' if is_worse else 'not '}clearly worse than the release ({elapsed_s:.0f} s).")
     return is_worse

@@ -14,7 +14,6 @@ from harness.program import Program, wait_for
 from harness.redis import Server
 from survival.paths import AGENTS, SECURE, SILENT, STORELESS, Fault
 
-SECURE_CORES = 0.1
 # The manual's sizing assumes an RSA key, whose handshake costs more than that of the tests' keys.
 NEW_CERTIFICATE = (
     "openssl req -x509 -nodes -newkey rsa:2048 -subj /CN=agent -addext subjectAltName=IP:127.0.0.1 "
@@ -25,8 +24,8 @@ NEW_CERTIFICATE = (
 class Deployment:
     """The agents reach one Redis server through links. No outage loses data."""
 
-    def __init__(self, directory: pathlib.Path, stack: contextlib.ExitStack) -> None:
-        self.directory, self.ca_file = directory, directory / "tls.crt"
+    def __init__(self, directory: pathlib.Path, stack: contextlib.ExitStack, secure_cores: float) -> None:
+        self.directory, self.ca_file, self.secure_cores = directory, directory / "tls.crt", secure_cores
         subprocess.run(NEW_CERTIFICATE.split(), cwd=directory, check=True, capture_output=True, timeout=60)
         self.redis = redis = Server(directory / "redis").start()
         stack.callback(redis.stop)
@@ -91,7 +90,7 @@ class Deployment:
     def cpu_limit(self) -> Iterator[None]:
         agent = self.agents[SECURE]
         limiter = Program().run(
-            sys.executable, "-S", pathlib.Path(__file__).with_name("cpu_limit.py"), agent.pid, SECURE_CORES
+            sys.executable, "-S", pathlib.Path(__file__).with_name("cpu_limit.py"), agent.pid, self.secure_cores
         )
         try:
             yield

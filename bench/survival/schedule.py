@@ -10,7 +10,6 @@ from survival.paths import PATHS, Fault
 from survival.verdicts import Trial
 
 BUILDS = 2
-SECURE_LEADERS = 140  # of both builds together
 
 
 class Sizes(NamedTuple):
@@ -18,6 +17,7 @@ class Sizes(NamedTuple):
 
     usual: int
     share: int  # on the paths that report a share
+    secure: int  # in a round with TLS, of both builds and all clients together
 
 
 @dataclasses.dataclass(frozen=True)
@@ -57,7 +57,7 @@ def plan(trials: Iterable[Trial], clients: Sequence[str], sizes: Sizes, at_once:
     for (outage, secure_path, _), group in sorted(groups.items()):
         if secure_path:
             all_clients = [Trial(client, secure_path, outage) for client in clients]
-            rounds.append(Round(all_clients, SECURE_LEADERS // (BUILDS * len(clients))))
+            rounds.append(Round(all_clients, sizes.secure // (BUILDS * len(clients))))
         else:
             count = sizes.share if PATHS[group[0].path].reports_share else sizes.usual
             trials_per_round = max(1, at_once // (BUILDS * count))
