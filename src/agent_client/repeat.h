@@ -7,11 +7,10 @@
 #define REPEAT_ATTEMPTS_MAX 8
 
 struct repeat_state {
-    struct mono start, last_sent, now, deadline, lossy_until;
+    struct mono start, last_sent, now, deadline, lossy_until, limited_until;
     int64_t latency_us;
     unsigned attempts;
-    enum err
-        response; /* To the last attempt: EA_OK while it is pending, and EA_EXHAUSTED also for overload. */
+    enum err response; /* EA_OK while the last attempt is pending. Overload counts as EA_EXHAUSTED. */
     bool is_connecting, follows_timeout;
 };
 
@@ -21,8 +20,9 @@ static inline struct mono repeat_time(const struct repeat_state *s)
     int64_t timeout_us = mono_sub(s->deadline, s->start);
     struct mono early = mono_add_us(s->start, timeout_us / 8);
     if (s->response != EA_OK) {
-        bool is_futile = s->response == EA_INVALID || s->response == EA_EXHAUSTED;
-        return !is_futile && s->attempts < 3 && mono_before(s->now, early) ? s->now : MONO_NEVER;
+        bool is_limited = s->response == EA_EXHAUSTED || mono_before(s->now, s->limited_until);
+        bool is_quick = s->attempts < 3 && mono_before(s->now, early);
+        return is_quick && !is_limited && s->response != EA_INVALID ? s->now : MONO_NEVER;
     }
     bool is_lossy = mono_before(s->start, s->lossy_until);
     int64_t gap_us = timeout_us / 16 > 2 * s->latency_us ? timeout_us / 16 : 2 * s->latency_us;

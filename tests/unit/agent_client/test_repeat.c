@@ -46,6 +46,24 @@ static void a_quick_error_is_retried_twice_unless_a_retry_cannot_help(void **sta
     }
 }
 
+static void a_recent_rate_limit_prevents_retries_but_not_copies(void **state)
+{
+    static const struct {
+        enum err response;
+        int limited_until_ms, expected_ms;
+    } rows[] = {{EA_UNAVAILABLE, 5, 5}, {EA_UNAVAILABLE, 6, NEVER}, {EA_OK, 60000, 4000}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        expect_time(i,
+                    (struct repeat_state){.response = rows[i].response,
+                                          .attempts = 1,
+                                          .last_sent = at_ms(0),
+                                          .now = at_ms(5),
+                                          .limited_until = at_ms(rows[i].limited_until_ms),
+                                          .follows_timeout = true},
+                    rows[i].expected_ms);
+    }
+}
+
 static void the_first_copy_needs_a_timeout_or_a_recent_loss(void **state)
 {
     static const struct {
@@ -93,6 +111,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_quick_error_is_retried_twice_unless_a_retry_cannot_help),
+        cmocka_unit_test(a_recent_rate_limit_prevents_retries_but_not_copies),
         cmocka_unit_test(the_first_copy_needs_a_timeout_or_a_recent_loss),
         cmocka_unit_test(further_copies_are_limited_and_follow_no_slow_handshake),
     };
