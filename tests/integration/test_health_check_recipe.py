@@ -51,7 +51,7 @@ def test_haproxy_readmits_an_agent_with_its_first_successful_check(agents, tmp_p
         certificates.make(tmp_path, "IP:127.0.0.1")
         settings = {"TLS_CERT": tmp_path / "server.crt", "TLS_KEY": tmp_path / "server.key"}
     if tls == "admin":
-        settings |= {"ADMIN_PORT": free_port(), "ADMIN_TLS": "false"}
+        settings |= {"ADMIN_PORT": free_port(), "ADMIN_TLS": re.search(r"`admin: {port: 8081, tls: (\w+)}`", TEXT)[1]}
         options += " " + recommended("port", "").replace("8081", str(settings["ADMIN_PORT"]))
     elif tls:
         options += " " + recommended("check-ssl", tmp_path / "ca.crt")
