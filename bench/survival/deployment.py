@@ -6,6 +6,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator
+from typing import Any
 
 from harness.agent import Agent
 from harness.faulty_link import FaultyLink
@@ -19,6 +20,13 @@ NEW_CERTIFICATE = (
     "openssl req -x509 -nodes -newkey rsa:2048 -subj /CN=agent -addext subjectAltName=IP:127.0.0.1 "
     "-keyout tls.key -out tls.crt"
 )
+
+
+class SessionAgent(Agent):
+    """Linux divides the CPU between sessions, so leaders that start together cannot crowd out this agent."""
+
+    def run(self, *command: object, **options: Any) -> Program:
+        return super().run(*command, start_new_session=True, **options)
 
 
 class Deployment:
@@ -54,7 +62,7 @@ class Deployment:
         return bool(response.get("elected"))
 
     def new_agent(self, name: str, link: FaultyLink, **settings: object) -> Agent:
-        return Agent(self.directory / name, DRIVER="redis", REDIS_URLS=link.url, **settings)
+        return SessionAgent(self.directory / name, DRIVER="redis", REDIS_URLS=link.url, **settings)
 
     def restore(self) -> None:
         for link in self.link, self.storeless_link:
