@@ -16,6 +16,7 @@ from survival.builds import Build
 from survival.deployment import Deployment
 
 MIN_AGE_S = 0.6  # A leader needs some time to be elected.
+TICKING_CLIENTS = ("libelection", "electctl")  # These renew every 0.5 and 1 s.
 elections = (f"election-{number}" for number in itertools.count())
 
 
@@ -24,8 +25,7 @@ def head_start(client: str, term: int, position: float) -> float:
 
     At position 0 it is about to renew then, and toward 1 it has just renewed.
     """
-    if client in ("libelection", "electctl"):
-        # These renew every 0.5 and 1 s. The whole seconds only spread the cost of starting them.
+    if client in TICKING_CLIENTS:  # The whole seconds only spread the cost of starting them.
         return 2 + int(3 * position) + (0.45 if client == "libelection" else 0.9) * (1 - position)
     # A library draws its interval from 0.3 to 0.33 terms.
     interval = term / 3 - 0.1 if client == "sidecar" else term * 0.3 - 0.05

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from survival.balancer import Balancer
 from survival.builds import Build
 from survival.deployment import Deployment
-from survival.leaders import Leader, Leaders, head_start
+from survival.leaders import TICKING_CLIENTS, Leader, Leaders, head_start
 from survival.paths import PATHS, Fault
 from survival.schedule import Round, Sizes, plan
 from survival.verdicts import Result, Results, Tally, Trial, rejection
@@ -20,6 +20,7 @@ TRIES = 3
 PROBE_S = 0.1
 CHECK_INTERVAL_S = 2
 SETTLE_S = 1  # before an agent fails, so that every leader has been elected through the working proxy
+SECURE_STAGGER_S = 4  # Two cores cannot start the C clients while the libraries perform their first handshakes.
 
 
 class Overloaded(Exception):
@@ -154,6 +155,8 @@ class Rounds:
         entries = []
         for trial, slot in itertools.product(round_.trials, range(round_.count)):
             head_start_s = settle_s + head_start(trial.client, self.term, position=slot / round_.count)
+            if round_.is_secure and trial.client in TICKING_CLIENTS:
+                head_start_s += SECURE_STAGGER_S
             for side in random.sample(SIDES, len(SIDES)):  # A random order favors neither build.
                 entries.append(Entry(trial, side, head_start_s, balancer.add_leader(PATHS[trial.path], slot)))
         self.leaders.prepare([(self.builds[entry.side], entry.trial.client) for entry in entries])
