@@ -97,9 +97,9 @@ class Deployment:
     @contextlib.contextmanager
     def cpu_limit(self) -> Iterator[None]:
         agent = self.agents[SECURE]
-        limiter = Program().run(
-            sys.executable, "-S", pathlib.Path(__file__).with_name("cpu_limit.py"), agent.pid, self.secure_cores
-        )
+        script = pathlib.Path(__file__).with_name("cpu_limit.py")
+        # A limiter that the leaders crowd out would leave the agent stopped.
+        limiter = Program().run(sys.executable, "-S", script, agent.pid, self.secure_cores, start_new_session=True)
         try:
             yield
             assert limiter.running(), f"the CPU limit has failed:\n{limiter.final_output()}"
