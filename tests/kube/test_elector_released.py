@@ -1,4 +1,5 @@
 """Applications, probes and Prometheus get the responses that the last release's sidecar gave them."""
+import json
 import re
 
 import pytest
@@ -7,7 +8,11 @@ from elector import Subscriber, one_leads, wait_for
 from harness.previous import SAMPLE, released
 from harness.program import BUILD
 
-ENDPOINTS = [("/", "leader"), ("/leader", "leader"), ("/leader", "probes"), ("/healthz", "probes"), ("/readyz", "probes")]
+ENDPOINTS = [("/", "leader"), ("/leader", "leader"), ("/leader", "probes"), ("/healthz", "probes"), ("/readyz", "probes"), ("/metrics", "metrics")]
+
+
+def fields(data):
+    return [f"{name}: {value}" for name, value in data.items()] or ["{}"]
 
 
 def without_numbers(text):
@@ -15,38 +20,43 @@ def without_numbers(text):
 
 
 def responses(elector):
-    """The status, type and body of each endpoint, the first event, and the type and labels of each metric."""
+    """Each line or JSON field of each endpoint, with the response's status and type. A release may add more."""
     found = set()
     for path, address in ENDPOINTS:
         status, body, headers = elector.get(path, address)
-        found.add((path, address, status, headers["content-type"], without_numbers(body)))
+        parts = fields(json.loads(body)) if path == "/" else body.splitlines()
+        found |= {(elector.name, path, address, status, headers["content-type"], without_numbers(part))
+                  for part in parts if not part.startswith("# HELP")}
+    return found
 
+
+def first_event(elector):
     subscriber = Subscriber(elector)
     _, event_id, data = wait_for(lambda: subscriber.events, "the first event")[0]
     subscriber.close()
-    found |= {("/sse", subscriber.answer.getheader("content-type"), without_numbers(event_id), name, without_numbers(str(value)))
-              for name, value in data.items()}
-
-    status, body, headers = elector.get("/metrics", "metrics")
-    found |= {("/metrics", status, headers["content-type"], without_numbers(line)) for line in body.splitlines() if not line.startswith("# HELP")}
-    return {(elector.name, *response) for response in found}
+    return {(elector.name, "/sse", "leader", subscriber.answer.status, subscriber.answer.getheader("content-type"), without_numbers(part))
+            for part in [f"id: {event_id}", *fields(data)]}
 
 
-def responses_of_a_pair(kube, electors, program):
-    leader = electors(kube, "ann", program=program)
-    wait_for(leader.leads, "ann to lead")
-    follower = electors(kube, "bob", program=program)
+def responses_in_each_state(kube_servers, electors, program):
+    working, failing = kube_servers(), kube_servers()
+    failing.fault(status=503)
+    leader = electors(working, "leader", program=program)
+    wait_for(leader.leads, "the first sidecar to lead")
+    follower = electors(working, "follower", program=program)
     one_leads([leader, follower])
-    found = responses(leader) | responses(follower)
-    follower.stop()
-    leader.stop()
+    partitioned = electors(failing, "partitioned", program=program)
+    found = responses(leader) | responses(follower) | responses(partitioned) | first_event(leader) | first_event(follower)
+    for elector in partitioned, follower, leader:
+        elector.stop()
     return found
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("release", SAMPLE[-1:])
 def test_the_sidecar_keeps_its_endpoints_and_metrics(kube_servers, electors, release):
-    old = responses_of_a_pair(kube_servers(), electors, released("elector", release))
-    assert {(name, status) for name, path, _, status, *_ in old if path == "/leader"} == {("ann", 200), ("bob", 503)}
-    assert len({response[-1] for response in old if response[-1].startswith("# TYPE")}) >= 5
-    assert old - responses_of_a_pair(kube_servers(), electors, BUILD / "elector") == set()
+    old = responses_in_each_state(kube_servers, electors, released("elector", release))
+    assert {("leader", "/leader", 200), ("follower", "/leader", 503), ("partitioned", "/", 503)} <= {
+        (name, path, status) for name, path, _, status, *_ in old}
+    assert len({part for *_, part in old if part.startswith("# TYPE")}) >= 5
+    assert old - responses_in_each_state(kube_servers, electors, BUILD / "elector") == set()
