@@ -15,8 +15,9 @@ def fields(data):
     return [f"{name}: {value}" for name, value in data.items()] or ["{}"]
 
 
-def without_numbers(text):
-    return re.sub(r"\d+", "0", text)
+def without_time(part):
+    """Replaces each digit of a time with 0, so that a change of unit or format is still detected."""
+    return re.sub(r"\d", "0", part) if part.startswith(("last_update: ", "id: ")) else part
 
 
 def responses(elector):
@@ -25,7 +26,7 @@ def responses(elector):
     for path, address in ENDPOINTS:
         status, body, headers = elector.get(path, address)
         parts = fields(json.loads(body)) if path == "/" else body.splitlines()
-        found |= {(elector.name, path, address, status, headers["content-type"], without_numbers(part))
+        found |= {(elector.name, path, address, status, headers["content-type"], without_time(part))
                   for part in parts if not part.startswith("# HELP")}
     return found
 
@@ -34,7 +35,7 @@ def first_event(elector):
     subscriber = Subscriber(elector)
     _, event_id, data = wait_for(lambda: subscriber.events, "the first event")[0]
     subscriber.close()
-    return {(elector.name, "/sse", "leader", subscriber.answer.status, subscriber.answer.getheader("content-type"), without_numbers(part))
+    return {(elector.name, "/sse", "leader", subscriber.answer.status, subscriber.answer.getheader("content-type"), without_time(part))
             for part in [f"id: {event_id}", *fields(data)]}
 
 
@@ -42,7 +43,8 @@ def responses_in_each_state(kube_servers, electors, program):
     working, failing = kube_servers(), kube_servers()
     failing.fault(status=503)
     leader = electors(working, "leader", program=program)
-    wait_for(leader.leads, "the first sidecar to lead")
+    # The watch can report the new Lease before the response to the create request arrives and is counted.
+    wait_for(lambda: leader.leads() and leader.metric("elector_kubernetes_resources_written"), "the first sidecar to create the Lease")
     follower = electors(working, "follower", program=program)
     one_leads([leader, follower])
     partitioned = electors(failing, "partitioned", program=program)
@@ -59,4 +61,5 @@ def test_the_sidecar_keeps_its_endpoints_and_metrics(kube_servers, electors, rel
     assert {("leader", "/leader", 200), ("follower", "/leader", 503), ("partitioned", "/", 503)} <= {
         (name, path, status) for name, path, _, status, *_ in old}
     assert len({part for *_, part in old if part.startswith("# TYPE")}) >= 5
+    assert {("leader", "elector_is_leader 1"), ("follower", "elector_is_leader 0")} <= {(name, part) for name, *_, part in old}
     assert old - responses_in_each_state(kube_servers, electors, BUILD / "elector") == set()
