@@ -215,11 +215,13 @@ void s27_second_claim_spares_a_foreign_renewal(struct stage *stage)
 void s27_late_claim_spares_a_foreign_renewal(struct stage *stage)
 {
     struct qsim *sim = stage->sim;
-    sim->agents[0].wall.offset_us += 100 * US_PER_MS; /* so that the late claim has the higher token */
+    sim->agents[0].wall.offset_us += 400 * US_PER_MS; /* so that the late claim has the higher token */
     const struct ask *campaign = stage_campaign(stage, 0, L, LONG_MS, 0);
     stage_run_half(stage);
     stage_hold_all(stage, 0);
-    (void)stage_crown(stage, 1, L, LONG_MS);
+    const struct ask *twin = stage_campaign(stage, 1, L, LONG_MS, 0);
+    stage_run(stage, SHORT_MS);
+    EXPECT(stage, stage_elected(twin));
     EXPECT(stage, node_foreign_step(sim, 0, 0, 2, L, TERM_MS));
     network_release(sim, 0, 0);
     stage_run(stage, TIMEOUT_MS + 20);

@@ -14,7 +14,8 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-#define YIELDS_MAX 4
+#define YIELDS_MAX     5
+#define FIRST_YIELD_US 1000
 
 static const char *const reason_split =
     "timed out while competing with other campaigns for a majority of Redis nodes";
@@ -467,26 +468,48 @@ static bool may_still_find_leader(const struct quorum *q, const struct attempt *
 }
 
 /*
- * Returns true if another campaign of this candidate has reserved a node, and should get time to finish. While a
- * node is out, two campaigns that each claim some of the others would block the election for a term (I8). The
- * wait is short, because that campaign's agent may have crashed.
+ * Returns true if a twin, which is another campaign of this candidate, has reserved a node and should get time
+ * to finish (I8). If both claim, the loser can leave a higher token on a minority, which then never counts for
+ * the lease. While a node is out, both can miss a majority, which blocks the election for a term. The wait is
+ * short, because the twin's agent may have crashed.
  */
 static bool should_yield(const struct quorum *q, const struct attempt *a)
 {
-    bool has_time = mono_sub(q->now.mono, a->started_at) / 1000 < q->options.operation_timeout_ms / 4;
+    bool has_time = mono_sub(q->now.mono, a->started_at) / 1000 < reservation_ms(q, a) / 4;
     if (q->n == 1 || a->yields == YIELDS_MAX || !has_time || q->faults.twins_compete) {
         return false;
     }
+    unsigned n_own = 0;
     bool is_reserved = false;
+    bool is_foreign = false;
     bool is_node_out = false;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         bool has_no_token = s->result == QUORUM_UNCOMMITTED ||
                             (s->result == QUORUM_NAME && s->has_own_lease && s->seen.token == 0);
-        is_reserved |= slot_is_current(a, s) && has_no_token && s->written == WRITE_NONE;
+        if (slot_is_current(a, s) && has_no_token && s->written == WRITE_NONE) {
+            is_reserved = true;
+            is_foreign |= s->left_ms > q->options.operation_timeout_ms; /* too long for a reservation */
+        }
+        n_own += s->written == WRITE_CONFIRMED ? 1 : 0;
         is_node_out |= node_state(&q->nodes[i]) != QUORUM_NODE_READY || q->nodes[i].rejects_writes;
     }
-    return is_reserved && is_node_out;
+    /*
+     * The campaign that has reserved a majority proceeds, so that they do not both wait. The SET round can end
+     * before its replies show which one that is.
+     */
+    bool is_behind = attempt_phase(a) == PHASE_RENEW && n_own < q->majority && !is_foreign;
+    return is_reserved && (is_node_out || is_behind);
+}
+
+/* The first wait is the shortest, because a twin on a fast network finishes within it. */
+static void yield_to_twin(struct quorum *q, struct attempt *a)
+{
+    if (a->yields++ == 0) {
+        attempt_retry_after(q, a, FIRST_YIELD_US);
+    } else {
+        wait_and_retry(q, a);
+    }
 }
 
 static void evaluate_set(struct quorum *q, struct attempt *a, const struct quorum_reply *reply)
@@ -504,8 +527,7 @@ static void evaluate_set(struct quorum *q, struct attempt *a, const struct quoru
         win(q, a, reply->token, false);
     } else if (n_new + n_existing >= q->majority) {
         if (should_yield(q, a)) {
-            a->yields++;
-            wait_and_retry(q, a);
+            yield_to_twin(q, a);
         } else if (n_existing > 0) {
             attempt_start_round(q, a, PHASE_RENEW);
         } else {
@@ -529,8 +551,7 @@ static void evaluate_claimable(struct quorum *q, struct attempt *a)
         fail(q, a, EA_UNAVAILABLE, reason_unproven);
     } else if (proof == PROOF_COMPLETE && n >= q->majority) {
         if (should_yield(q, a)) {
-            a->yields++;
-            wait_and_retry(q, a);
+            yield_to_twin(q, a);
         } else {
             start_claim(q, a);
         }

@@ -1,0 +1,70 @@
+/* Scenario 35: two campaigns of one candidate must leave its lease on every node (I8). */
+#include "base/mem.h"
+#include "stage.h"
+
+#define RACES      1000
+#define NO_WAIT_MS 8 /* enough for three round trips, but not for a retry */
+
+/* Agents 0 and 1 campaign for A with random delays, up to 3 ms apart. */
+void s35_twin_campaigns_leave_one_token(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    sim->directed = false;
+    for (unsigned race = 0; race < RACES; race++) {
+        size_t n_grants = sim->facts[0].n;
+        for (unsigned agent = 0; agent < 2; agent++) {
+            struct question campaign = stage_question(agent, OP_CAMPAIGN, A);
+            agent_question(sim, &campaign);
+            stage_run(stage, race % 4);
+        }
+        stage_run(stage, SHORT_MS);
+        EXPECT(stage, sim->facts[0].n == n_grants + 1);
+        const struct tenure_key *grant = node_tenure(sim, 0, 0);
+        EXPECT(stage, grant != NULL && stage_stands(stage, A, grant->claim.token) == 3);
+        struct question resignation = stage_question(0, OP_RESIGN, A);
+        agent_question(sim, &resignation);
+        stage_run(stage, 20);
+    }
+}
+
+/* A campaign finds leases of its candidate without a token, and nobody claims them. */
+static const struct {
+    unsigned nodes;        /* bit mask of the nodes that have such a lease */
+    int32_t left_ms;       /* its remaining time */
+    int32_t term_ms;       /* the campaign's term */
+    int64_t round_trip_ms; /* added to the usual 2 ms */
+    int64_t min_ms;        /* the campaign wins after this time */
+    int64_t max_ms;        /* and by this one */
+} waits[] = {
+    {0, 0, LONG_MS, 0, 0, NO_WAIT_MS},
+    /* The campaign has reserved a majority itself. */
+    {1, TIMEOUT_MS, LONG_MS, 0, 0, NO_WAIT_MS},
+    /* Another campaign has reserved a majority, and its agent has crashed. */
+    {3, TIMEOUT_MS, LONG_MS, 0, 40, SHORT_MS},
+    {7, TIMEOUT_MS, LONG_MS, 0, 40, SHORT_MS},
+    /* The lease is too long for a reservation, so a foreign agent has granted it. */
+    {7, LONG_MS, LONG_MS, 0, 0, NO_WAIT_MS},
+    /* The waits must leave time to win, within a short term and on distant nodes. */
+    {7, TIMEOUT_MS, 100, 0, 10, 90},
+    {7, TIMEOUT_MS, LONG_MS, 120, 500, TIMEOUT_MS},
+    {7, TIMEOUT_MS, LONG_MS, 130, 0, 400},
+};
+
+_Static_assert(ARRAY_LENGTH(waits) == TWIN_WAIT_VARIANTS, "one variant per case");
+
+void s35_campaign_waits_only_for_a_twin(struct stage *stage)
+{
+    struct qsim *sim = stage->sim;
+    unsigned row = stage->variant;
+    for (unsigned node = 0; node < sim->n_nodes; node++) {
+        if ((waits[row].nodes >> node & 1) != 0) {
+            (void)node_foreign_step(sim, node, 0, 1, A, waits[row].left_ms);
+        }
+    }
+    sim->distance_us = waits[row].round_trip_ms * US_PER_MS / 2;
+    const struct ask *campaign = stage_campaign(stage, 0, A, waits[row].term_ms, 0);
+    stage_run(stage, waits[row].min_ms);
+    EXPECT(stage, !campaign->done);
+    stage_run(stage, waits[row].max_ms - waits[row].min_ms);
+    EXPECT(stage, stage_elected(campaign));
+}
