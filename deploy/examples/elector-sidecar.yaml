@@ -54,7 +54,7 @@ spec:
       # older versions, move it to `containers` and remove restartPolicy.
       initContainers:
         - name: elector
-          image: elector:1.0.1
+          image: elector:1.1.0
           restartPolicy: Always
           env:
             - name: ELECTOR_ELECTION

@@ -174,7 +174,7 @@ def test_released_and_current_libraries_share_jobs(bare_rig, language, release, 
 
 
 @pytest.mark.parametrize("release, required", [(BUILD_4, "0.1.0"), (RELEASE_0_5, "0.5.0"), (RELEASE_0_6, "0.6.0"), (RELEASE_0_7, "0.7.0"), (RELEASE_0_8, "0.8.0"), (RELEASE_0_9, "0.9.0"),
-                                               (RELEASE_0_9_1, "0.9.1"), (RELEASE_1_0, "1.0.0")])
+                                               (RELEASE_0_9_1, "0.9.1"), (RELEASE_1_0, "1.0.0"), (RELEASE_1_0_1, "1.0.1")])
 def test_go_get_upgrades_a_program_that_requires_the_released_module(tmp_path, release, required):
     """The module cache is empty, and go.sum has the checksums of that release."""
     extract_release(release, tmp_path, "CHANGELOG.md", "LICENSE", "meson.build", "tools/clients.sh", "clients/go")

@@ -136,7 +136,7 @@ def test_a_program_that_was_built_for_a_release_runs_with_this_library(tree, red
         terminal.end()
 
 
-@pytest.mark.parametrize("commit, version", [(RELEASE_0_9_1, "0.9.1"), (RELEASE_1_0, "1.0.0")])
+@pytest.mark.parametrize("commit, version", [(RELEASE_0_9_1, "0.9.1"), (RELEASE_1_0, "1.0.0"), (RELEASE_1_0_1, "1.0.1")])
 def test_a_program_loads_this_library_after_an_installation_over_a_release(tmp_path, commit, version):
     """The release's file stays in place, and ldconfig links the soname to the file with the highest version."""
     root = tmp_path / "root"

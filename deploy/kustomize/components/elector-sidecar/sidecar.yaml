@@ -7,7 +7,7 @@ spec:
     spec:
       initContainers:
         - name: elector
-          image: elector:1.0.1
+          image: elector:1.1.0
           restartPolicy: Always
           env:
             - name: ELECTOR_ELECTION
