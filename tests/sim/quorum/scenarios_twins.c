@@ -2,8 +2,9 @@
 #include "base/mem.h"
 #include "stage.h"
 
-#define RACES      1000
-#define NO_WAIT_MS 8 /* enough for three round trips, but not for a retry */
+#define RACES       1000
+#define NO_WAIT_MS  8 /* enough for three round trips, but not for a retry */
+#define ONE_WAIT_MS 15
 
 /* Agents 0 and 1 campaign for A with random delays, up to 3 ms apart. */
 void s35_twin_campaigns_leave_one_token(struct stage *stage)
@@ -32,22 +33,29 @@ static const struct {
     unsigned nodes;        /* bit mask of the nodes that have such a lease */
     int32_t left_ms;       /* its remaining time */
     int32_t term_ms;       /* the campaign's term */
+    int64_t deadline_ms;   /* the caller's deadline */
     int64_t round_trip_ms; /* added to the usual 2 ms */
     int64_t min_ms;        /* the campaign wins after this time */
     int64_t max_ms;        /* and by this one */
+    bool is_node_dead;
 } waits[] = {
-    {0, 0, LONG_MS, 0, 0, NO_WAIT_MS},
+    {0, 0, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS, false},
     /* The campaign has reserved a majority itself. */
-    {1, TIMEOUT_MS, LONG_MS, 0, 0, NO_WAIT_MS},
+    {1, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS, false},
     /* Another campaign has reserved a majority, and its agent has crashed. */
-    {3, TIMEOUT_MS, LONG_MS, 0, 40, SHORT_MS},
-    {7, TIMEOUT_MS, LONG_MS, 0, 40, SHORT_MS},
-    /* The lease is too long for a reservation, so a foreign agent has granted it. */
-    {7, LONG_MS, LONG_MS, 0, 0, NO_WAIT_MS},
-    /* The waits must leave time to win, within a short term and on distant nodes. */
-    {7, TIMEOUT_MS, 100, 0, 10, 90},
-    {7, TIMEOUT_MS, LONG_MS, 120, 500, TIMEOUT_MS},
-    {7, TIMEOUT_MS, LONG_MS, 130, 0, 400},
+    {3, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 0, 50, 180, false},
+    {7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 0, 50, 180, false},
+    /* The lease is too long for a reservation. The campaign waits only if a node is out. */
+    {7, LONG_MS, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS, false},
+    {3, LONG_MS, LONG_MS, TIMEOUT_MS, 0, 40, SHORT_MS, true},
+    /* Only the first wait fits into the lease, the term or the deadline. */
+    {7, 100, LONG_MS, TIMEOUT_MS, 0, NO_WAIT_MS, ONE_WAIT_MS, false},
+    {7, TIMEOUT_MS, 100, TIMEOUT_MS, 0, NO_WAIT_MS, ONE_WAIT_MS, false},
+    {7, TIMEOUT_MS, LONG_MS, 100, 0, NO_WAIT_MS, ONE_WAIT_MS},
+    {7, 15, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS, false},
+    /* On distant nodes, the campaign waits only if a retry has time to win. */
+    {7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 110, 500, 700, false},
+    {7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 130, 0, 400, false},
 };
 
 _Static_assert(ARRAY_LENGTH(waits) == TWIN_WAIT_VARIANTS, "one variant per case");
@@ -56,13 +64,19 @@ void s35_campaign_waits_only_for_a_twin(struct stage *stage)
 {
     struct qsim *sim = stage->sim;
     unsigned row = stage->variant;
+    if (waits[row].is_node_dead) {
+        node_die(sim, 2);
+        stage_run(stage, SHORT_MS);
+    }
     for (unsigned node = 0; node < sim->n_nodes; node++) {
         if ((waits[row].nodes >> node & 1) != 0) {
             (void)node_foreign_step(sim, node, 0, 1, A, waits[row].left_ms);
         }
     }
     sim->distance_us = waits[row].round_trip_ms * US_PER_MS / 2;
+    sim->operation_timeout_ms = waits[row].deadline_ms; /* a running agent keeps its own timeout */
     const struct ask *campaign = stage_campaign(stage, 0, A, waits[row].term_ms, 0);
+    sim->operation_timeout_ms = TIMEOUT_MS;
     stage_run(stage, waits[row].min_ms);
     EXPECT(stage, !campaign->done);
     stage_run(stage, waits[row].max_ms - waits[row].min_ms);

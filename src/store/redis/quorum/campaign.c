@@ -14,8 +14,8 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-#define YIELDS_MAX     5
-#define FIRST_YIELD_US 1000
+#define YIELDS_MAX     4
+#define FIRST_YIELD_US 1000 /* a campaign on a fast network finishes within this time */
 
 static const char *const reason_split =
     "timed out while competing with other campaigns for a majority of Redis nodes";
@@ -467,43 +467,69 @@ static bool may_still_find_leader(const struct quorum *q, const struct attempt *
     return n_own == 0 && max_count + attempt_pending(q, a) >= q->majority;
 }
 
+/* Returns true if the node has a lease of this candidate, without a token, that this attempt did not write. */
+static bool may_be_reserved_by_twin(const struct attempt *a, const struct attempt_slot *s)
+{
+    bool has_no_token = s->result == QUORUM_UNCOMMITTED ||
+                        (s->result == QUORUM_NAME && s->has_own_lease && s->seen.token == 0);
+    return slot_is_current(a, s) && has_no_token && s->written == WRITE_NONE;
+}
+
 /*
- * Returns true if a twin, which is another campaign of this candidate, has reserved a node and should get time
- * to finish (I8). If both claim, the loser can leave a higher token on a minority, which then never counts for
- * the lease. While a node is out, both can miss a majority, which blocks the election for a term. The wait is
- * short, because the twin's agent may have crashed.
+ * Returns true if another campaign of this candidate has reserved a node, and should get time to finish. While a
+ * node is out, two campaigns that each claim some of the others would block the election for a term (I8). The
+ * wait is short, because that campaign's agent may have crashed.
  */
 static bool should_yield(const struct quorum *q, const struct attempt *a)
 {
-    bool has_time = mono_sub(q->now.mono, a->started_at) / 1000 < reservation_ms(q, a) / 4;
+    bool has_time = mono_sub(q->now.mono, a->started_at) / 1000 < q->options.operation_timeout_ms / 4;
     if (q->n == 1 || a->yields == YIELDS_MAX || !has_time || q->faults.twins_compete) {
+        return false;
+    }
+    bool is_reserved = false;
+    bool is_node_out = false;
+    for (unsigned i = 0; i < q->n; i++) {
+        is_reserved |= may_be_reserved_by_twin(a, &a->slots[i]);
+        is_node_out |= node_state(&q->nodes[i]) != QUORUM_NODE_READY || q->nodes[i].rejects_writes;
+    }
+    return is_reserved && is_node_out;
+}
+
+/*
+ * Returns true if another campaign of this candidate (a twin) may have reserved a majority, and this one has
+ * time to wait for it. If both claim, the loser can leave a higher token on a minority, which then never counts
+ * for the lease (I8). A campaign that has reserved a majority proceeds, so that the twins do not both wait.
+ */
+static bool is_behind_twin(const struct quorum *q, const struct attempt *a)
+{
+    if (q->n == 1 || a->yields == YIELDS_MAX || q->faults.twins_compete) {
         return false;
     }
     unsigned n_own = 0;
     bool is_reserved = false;
-    bool is_foreign = false;
-    bool is_node_out = false;
+    int64_t available_us = min_i64(reservation_ms(q, a) * 1000, mono_sub(a->deadline, a->started_at));
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        bool has_no_token = s->result == QUORUM_UNCOMMITTED ||
-                            (s->result == QUORUM_NAME && s->has_own_lease && s->seen.token == 0);
-        if (slot_is_current(a, s) && has_no_token && s->written == WRITE_NONE) {
-            is_reserved = true;
-            is_foreign |= s->left_ms > q->options.operation_timeout_ms; /* too long for a reservation */
-        }
         n_own += s->written == WRITE_CONFIRMED ? 1 : 0;
-        is_node_out |= node_state(&q->nodes[i]) != QUORUM_NODE_READY || q->nodes[i].rejects_writes;
+        if (!may_be_reserved_by_twin(a, s)) {
+            continue;
+        }
+        if (s->left_ms > q->options.operation_timeout_ms) {
+            return false; /* too long for a reservation */
+        }
+        is_reserved = true;
+        /* The candidate may lead through a third-party agent, and that lease must not expire in the wait. */
+        if (s->left_ms > 0) {
+            available_us = min_i64(available_us, s->left_ms * 1000);
+        }
     }
-    /*
-     * The campaign that has reserved a majority proceeds, so that they do not both wait. The SET round can end
-     * before its replies show which one that is.
-     */
-    bool is_behind = attempt_phase(a) == PHASE_RENEW && n_own < q->majority && !is_foreign;
-    return is_reserved && (is_node_out || is_behind);
+    /* This campaign has taken two round trips, and a retry takes up to five more. */
+    int64_t wait_us = a->yields == 0 ? FIRST_YIELD_US : QUORUM_SPLIT_MAX_US;
+    bool has_time = mono_sub(q->now.mono, a->started_at) + wait_us < available_us / 4;
+    return is_reserved && n_own < q->majority && has_time;
 }
 
-/* The first wait is the shortest, because a twin on a fast network finishes within it. */
-static void yield_to_twin(struct quorum *q, struct attempt *a)
+static void wait_for_twin(struct quorum *q, struct attempt *a)
 {
     if (a->yields++ == 0) {
         attempt_retry_after(q, a, FIRST_YIELD_US);
@@ -527,7 +553,8 @@ static void evaluate_set(struct quorum *q, struct attempt *a, const struct quoru
         win(q, a, reply->token, false);
     } else if (n_new + n_existing >= q->majority) {
         if (should_yield(q, a)) {
-            yield_to_twin(q, a);
+            a->yields++;
+            wait_and_retry(q, a);
         } else if (n_existing > 0) {
             attempt_start_round(q, a, PHASE_RENEW);
         } else {
@@ -551,7 +578,10 @@ static void evaluate_claimable(struct quorum *q, struct attempt *a)
         fail(q, a, EA_UNAVAILABLE, reason_unproven);
     } else if (proof == PROOF_COMPLETE && n >= q->majority) {
         if (should_yield(q, a)) {
-            yield_to_twin(q, a);
+            a->yields++;
+            wait_and_retry(q, a);
+        } else if (is_behind_twin(q, a)) {
+            wait_for_twin(q, a);
         } else {
             start_claim(q, a);
         }
