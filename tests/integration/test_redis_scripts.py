@@ -340,7 +340,7 @@ def test_a_look_says_what_is_missing_bare_or_anothers(node):
     node.bare("B")
     *other, left, fence = node.look("A", owner(1))
     assert other == ["other", "B", "0"] and 0 < node.left() <= int(left) and fence == "7"
-    assert node.look("B", owner(1)) == ["bare", "7"]
+    assert node.look("B", owner(1))[:2] == ["bare", "7"]
     assert node.claim("B", 100, owner(1)) == ["ok"]
     assert node.look("A", owner(1))[:3] == ["other", "B", "100"]
     assert node.tenure() == f"100 {owner(1)} B"
@@ -718,7 +718,7 @@ def test_a_restore_does_not_revive_the_token_of_a_deleted_lease(node):
     node.bare("A", 30000)  # a foreign agent has deleted the lease, and A campaigns again
     node.handover("B", 200, owner(2))
     node.restore("B", 200, owner(2))
-    assert node.look("A", owner(3)) == ["bare", "200"]
+    assert node.look("A", owner(3))[:2] == ["bare", "200"]
 
 
 def test_a_restore_after_the_old_expiry_leaves_nothing(node):

@@ -359,6 +359,7 @@ static void run_look(struct call *call)
         reply_holder(call);
     } else if (call->t == NULL) {
         r->result = QUORUM_UNCOMMITTED;
+        r->left_ms = call->keys->lease_expires_ms - call->now_ms;
     } else {
         struct quorum_claim claim = call->t->claim;
         if (quorum_owner_cmp(c->owner, claim.owner) > 0 || call->sim->mutation == MUTATION_OWNER_GOES_BACK) {

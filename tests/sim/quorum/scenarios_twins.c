@@ -28,8 +28,11 @@ void s35_twin_campaigns_leave_one_token(struct stage *stage)
     }
 }
 
+enum setting { HEALTHY, NODE_IS_DEAD, LED_BEFORE };
+
 /* A campaign finds leases of its candidate without a token, and nobody claims them. */
 static const struct {
+    enum setting setting;
     unsigned nodes;        /* bit mask of the nodes that have such a lease */
     int32_t left_ms;       /* its remaining time */
     int32_t term_ms;       /* the campaign's term */
@@ -37,25 +40,29 @@ static const struct {
     int64_t round_trip_ms; /* added to the usual 2 ms */
     int64_t min_ms;        /* the campaign wins after this time */
     int64_t max_ms;        /* and by this one */
-    bool is_node_dead;
 } waits[] = {
-    {0, 0, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS, false},
+    {HEALTHY, 0, 0, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS},
     /* The campaign has reserved a majority itself. */
-    {1, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS, false},
+    {HEALTHY, 1, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS},
     /* Another campaign has reserved a majority, and its agent has crashed. */
-    {3, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 0, 50, 180, false},
-    {7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 0, 50, 180, false},
+    {HEALTHY, 3, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 0, 50, 180},
+    {HEALTHY, 7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 0, 50, 180},
+    {LED_BEFORE, 7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 0, 50, 180},
     /* The lease is too long for a reservation. The campaign waits only if a node is out. */
-    {7, LONG_MS, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS, false},
-    {3, LONG_MS, LONG_MS, TIMEOUT_MS, 0, 40, SHORT_MS, true},
+    {HEALTHY, 7, LONG_MS, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS},
+    {LED_BEFORE, 7, LONG_MS, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS},
+    {NODE_IS_DEAD, 3, LONG_MS, LONG_MS, TIMEOUT_MS, 0, 40, SHORT_MS},
     /* Only the first wait fits into the lease, the term or the deadline. */
-    {7, 100, LONG_MS, TIMEOUT_MS, 0, NO_WAIT_MS, ONE_WAIT_MS, false},
-    {7, TIMEOUT_MS, 100, TIMEOUT_MS, 0, NO_WAIT_MS, ONE_WAIT_MS, false},
-    {7, TIMEOUT_MS, LONG_MS, 100, 0, NO_WAIT_MS, ONE_WAIT_MS},
-    {7, 15, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS, false},
+    {HEALTHY, 7, 100, LONG_MS, TIMEOUT_MS, 0, NO_WAIT_MS, ONE_WAIT_MS},
+    {HEALTHY, 7, TIMEOUT_MS, 100, TIMEOUT_MS, 0, NO_WAIT_MS, ONE_WAIT_MS},
+    {HEALTHY, 7, TIMEOUT_MS, LONG_MS, 100, 0, NO_WAIT_MS, ONE_WAIT_MS},
+    /* No wait fits into the lease. */
+    {HEALTHY, 7, 15, LONG_MS, TIMEOUT_MS, 0, 0, NO_WAIT_MS},
+    {LED_BEFORE, 7, 90, LONG_MS, TIMEOUT_MS, 40, 0, 90},
     /* On distant nodes, the campaign waits only if a retry has time to win. */
-    {7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 110, 500, 700, false},
-    {7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 130, 0, 400, false},
+    {HEALTHY, 7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 95, 450, 650},
+    {HEALTHY, 7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 130, 0, 400},
+    {LED_BEFORE, 7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 130, 0, 270},
 };
 
 _Static_assert(ARRAY_LENGTH(waits) == TWIN_WAIT_VARIANTS, "one variant per case");
@@ -64,9 +71,12 @@ void s35_campaign_waits_only_for_a_twin(struct stage *stage)
 {
     struct qsim *sim = stage->sim;
     unsigned row = stage->variant;
-    if (waits[row].is_node_dead) {
+    if (waits[row].setting == NODE_IS_DEAD) {
         node_die(sim, 2);
         stage_run(stage, SHORT_MS);
+    } else if (waits[row].setting == LED_BEFORE) { /* agent 0 remembers the lease, and starts with RENEW */
+        (void)stage_resign(stage, 1, A, stage_crown(stage, 0, A, LONG_MS));
+        stage_run(stage, 20);
     }
     for (unsigned node = 0; node < sim->n_nodes; node++) {
         if ((waits[row].nodes >> node & 1) != 0) {

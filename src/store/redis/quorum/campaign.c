@@ -519,13 +519,12 @@ static bool is_behind_twin(const struct quorum *q, const struct attempt *a)
         }
         is_reserved = true;
         /* The candidate may lead through a third-party agent, and that lease must not expire in the wait. */
-        if (s->left_ms > 0) {
-            available_us = min_i64(available_us, s->left_ms * 1000);
-        }
+        available_us = min_i64(available_us, s->left_ms * 1000);
     }
-    /* This campaign has taken two round trips, and a retry takes up to five more. */
+    /* A retry takes up to five round trips. A campaign has taken two by now, or one if it skipped SET. */
+    int64_t elapsed_us = mono_sub(q->now.mono, a->started_at) * (a->round == 1 ? 2 : 1);
     int64_t wait_us = a->yields == 0 ? FIRST_YIELD_US : QUORUM_SPLIT_MAX_US;
-    bool has_time = mono_sub(q->now.mono, a->started_at) + wait_us < available_us / 4;
+    bool has_time = elapsed_us + wait_us < available_us / 4;
     return is_reserved && n_own < q->majority && has_time;
 }
 

@@ -82,6 +82,7 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
     case QUORUM_UNCOMMITTED:
         s->has_own_lease = true;
         s->committed = false;
+        s->left_ms = reply->left_ms;
         /*
          * If this attempt has not written to the node, the lease existed before, possibly set by a
          * third-party election agent. Such a lease must never be rolled back (I10).

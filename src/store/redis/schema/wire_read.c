@@ -77,7 +77,7 @@ struct script_status {
 static const struct script_status statuses[] = {
     {STR_INIT("no"), QUORUM_NO, 1},       {STR_INIT("changed"), QUORUM_CHANGED, 1},
     {STR_INIT("low"), QUORUM_LOW, 2},     {STR_INIT("missing"), QUORUM_MISSING, 2},
-    {STR_INIT("other"), QUORUM_OTHER, 1}, {STR_INIT("bare"), QUORUM_UNCOMMITTED, 2},
+    {STR_INIT("other"), QUORUM_OTHER, 1}, {STR_INIT("bare"), QUORUM_UNCOMMITTED, 3},
     {STR_INIT("none"), QUORUM_NONE, 1},   {STR_INIT("amnesiac"), QUORUM_RECOVERING, 1},
     {STR_INIT("name"), QUORUM_NAME, 4},   {STR_INIT("ok"), QUORUM_OK, 1},
 };
@@ -179,8 +179,10 @@ static enum err read_not_renewed(const struct resp_value *value, struct quorum_r
         }
         reply->fence = number_of(&value->items[4]);
         return read_holder(value, reply, failure);
-    case QUORUM_MISSING:
     case QUORUM_UNCOMMITTED:
+        reply->fence = number_of(&value->items[1]);
+        return resp_to_i64(&value->items[2], &reply->left_ms) && reply->left_ms >= -1 ? EA_OK : EA_PROTOCOL;
+    case QUORUM_MISSING:
         reply->fence = number_of(&value->items[1]);
         return EA_OK;
     case QUORUM_RECOVERING:

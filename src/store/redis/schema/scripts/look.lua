@@ -25,6 +25,10 @@ local function ends_of(px, expires, lease_key)
   return text(expires), text(expires + WEEK)
 end
 
+local function time_left(expires)
+  return expires < 0 and -1 or math.max(expires - now, 0)
+end
+
 local function look(at, known)
   if exact and string.sub(exact, #answers + 1, #answers + 1) == '1' then
     return 'amnesiac'
@@ -38,10 +42,10 @@ local function look(at, known)
     return {'missing', fence}
   end
   if lease ~= candidate then
-    return {'other', lease, token or 0, expires < 0 and -1 or math.max(expires - now, 0), fence}
+    return {'other', lease, token or 0, time_left(expires), fence}
   end
   if not token then
-    return {'bare', fence}
+    return {'bare', fence, time_left(expires)}
   end
   if held_by > owner then -- "clock.agent", both padded to one length
     owner = held_by

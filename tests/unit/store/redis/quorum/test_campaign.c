@@ -306,12 +306,9 @@ static void an_own_name_on_a_quorum_is_no_tenure_until_it_was_looked_at(void **s
     struct rig *rig = rig_new(3); /* scenario 2: an agent died between its sets and its claim */
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
-    for (unsigned waits = 0; waits <= 4; waits++) { /* it claims after four waits for that agent */
-        rig_advance_ms(rig, waits > 0 ? 60 : 0);
-        rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a"), .fence = 700));
-        assert_int_equal(a.done, 0);
-        rig_exchange(rig, 0, 2, QUORUM_RENEW, R(UNCOMMITTED, .fence = 700));
-    }
+    rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a"), .fence = 700));
+    assert_int_equal(a.done, 0);
+    rig_exchange(rig, 0, 2, QUORUM_RENEW, R(UNCOMMITTED, .fence = 700));
     struct quorum_command *claim = rig_expect(rig, 0, QUORUM_CLAIM);
     assert_true(claim->token > 700);
     assert_int_equal(claim->expect.token, 0);
@@ -367,7 +364,7 @@ static void a_tenure_without_a_quorum_is_replaced_only_with_proof(void **state)
     struct rig *rig = rig_new(3);
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
-    rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a"), .left_ms = RIG_TERM_MS));
+    rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a")));
     struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
     rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner, .fence = 900, .expires_ms = 5));
     rig_exchange(rig, 1, 2, QUORUM_RENEW, R(UNCOMMITTED, .fence = 10));
@@ -386,7 +383,7 @@ static struct rig *one_of_a_tenure_and_one_closed_to_it(struct ask *a)
 {
     struct rig *rig = rig_new(3);
     rig_campaign(rig, a, "a");
-    rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a"), .left_ms = RIG_TERM_MS));
+    rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a")));
     struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
     rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner, .fence = 900));
     rig_exchange(rig, 1, 1, QUORUM_RENEW, R(UNCOMMITTED, .fence = 10));
@@ -884,7 +881,7 @@ static void an_equal_token_of_another_campaign_is_not_replaced(void **state)
     struct rig *rig = rig_new(3);
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
-    rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a"), .left_ms = RIG_TERM_MS));
+    rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a")));
     rig_exchange(rig, 0, 1, QUORUM_RENEW, R(UNCOMMITTED, ));
     const struct quorum_command *claim = rig_expect(rig, 0, QUORUM_CLAIM);
     uint64_t token = claim->token;
