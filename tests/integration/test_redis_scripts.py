@@ -340,7 +340,8 @@ def test_a_look_says_what_is_missing_bare_or_anothers(node):
     node.bare("B")
     *other, left, fence = node.look("A", owner(1))
     assert other == ["other", "B", "0"] and 0 < node.left() <= int(left) and fence == "7"
-    assert node.look("B", owner(1))[:2] == ["bare", "7"]
+    *bare, left = node.look("B", owner(1))
+    assert bare == ["bare", "7"] and 0 < node.left() <= int(left)
     assert node.claim("B", 100, owner(1)) == ["ok"]
     assert node.look("A", owner(1))[:3] == ["other", "B", "100"]
     assert node.tenure() == f"100 {owner(1)} B"
