@@ -29,6 +29,16 @@ class SessionAgent(Agent):
         return super().run(*command, start_new_session=True, **options)
 
 
+def heal(link: FaultyLink) -> None:
+    """Ends a partition and closes its sockets. HAProxy rejects an inherited listener with too high a descriptor."""
+    sockets = list(link.sockets)  # Copied first, so that it has no connection from after the partition.
+    was_partitioned = link.target is None
+    link.heal()
+    if was_partitioned:
+        for ended in sockets:
+            ended.close()
+
+
 class Deployment:
     """The agents reach one Redis server through links. No outage loses data."""
 
@@ -66,7 +76,7 @@ class Deployment:
 
     def restore(self) -> None:
         for link in self.link, self.storeless_link:
-            link.heal()
+            heal(link)
         for name, agent in self.agents.items():
             agent.wait_for(agent.ready, f"the agent {name} to be ready")
             agent.log.clear()
@@ -75,7 +85,7 @@ class Deployment:
         """Returns the function that ends the fault."""
         if fault is Fault.DISCONNECTED_STORE:
             self.link.partition()
-            return self.link.heal
+            return lambda: heal(self.link)
         frozen = self.redis if fault is Fault.SILENT_STORE else self.agents[SILENT]
         frozen.pause()
         return frozen.go_on
@@ -85,7 +95,7 @@ class Deployment:
         """The outage begins on entry. The agent STORELESS stays without its store until the exit."""
         with contextlib.ExitStack() as stack:
             self.storeless_link.partition()
-            stack.callback(self.storeless_link.heal)
+            stack.callback(heal, self.storeless_link)
             if seconds:
                 end_fault = self.inject(fault)
                 stack.callback(end_fault)
