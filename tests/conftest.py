@@ -159,11 +159,11 @@ def is_repetition(item: pytest.Item) -> bool:
 
 
 def needs_earlier_release(item: pytest.Item) -> bool:
-    return is_thorough(item) and not vars(item.module).keys().isdisjoint({"released", "previous", "previous_agent"})
+    return is_thorough(item) and not vars(item.module).keys().isdisjoint({"released", "previous"})
 
 
 def is_in_sample(item: pytest.Item) -> bool:
-    """Besides SAMPLE: the cases for the oldest and the newest release, and the quick tests that need Go, Java or a Git checkout."""
+    """Besides SAMPLE: the cases for the previous release, and the quick tests that need Go, Java or a Git checkout."""
     parameters = {value for value in item.callspec.params.values() if isinstance(value, str)} if hasattr(item, "callspec") else set()
     previous = sys.modules.get("harness.previous")
     if item.path.stem in SAMPLE or (previous and parameters & set(previous.SAMPLE)):
@@ -186,7 +186,7 @@ def pytest_collection_modifyitems(config, items):
     if part:
         config.hook.pytest_deselected(items=[item for item in items if not is_selected(item, part)])
         items[:] = [item for item in items if is_selected(item, part)]
-    # The longest units of work start first. Meanwhile, tools/test.py builds the earlier releases.
+    # The longest units of work start first. Meanwhile, tools/test.py builds the previous release.
     items.sort(key=lambda item: (needs_earlier_release(item), not item.get_closest_marker("xdist_group")))
     file = config.getoption("selection_file")
     if file and os.environ.get("PYTEST_XDIST_WORKER", "gw0") == "gw0":

@@ -5,7 +5,7 @@
     tools/test.py --all              everything: also thorough tests, chaos, ASan+UBSan and TSan builds, and all linters
     tools/test.py --rest             --all without the longest chaos rounds, and the release build's C and quick tests that ASan repeats
     tools/test.py --sample           the part of --rest that CI runs for every change: all linters, the libraries, the quick C tests
-                                     under ASan, Porcupine, and compatibility with the oldest and the newest release
+                                     under ASan, Porcupine, and compatibility with the previous release
     tools/test.py --build-only       only the builds of the run that the other options select
     tools/test.py --frameworks       only tests/frameworks and `mvn test`, which no other run includes; `make test-frameworks` prepares them
     tools/test.py --only release     all tests of one build (release, asan, tsan), the suites in clients/ (libraries), or lint
@@ -16,7 +16,7 @@
 
 Each build is tested in passes: C and ordinary Python tests in parallel, then the tests marked `timed`, a few at a time, then those
 marked `serial`, one at a time, then chaos. --all and --rest test the release archive last. Meanwhile, the
-builds of earlier releases, the sanitizer builds, the linters and the long simulations run at idle priority.
+build of the previous release, the sanitizer builds, the linters and the long simulations run at idle priority.
 A test that fails is never retried. Randomized tests derive their seeds from EA_TEST_SEED, which is printed at the start.
 """
 import argparse
@@ -193,9 +193,9 @@ def run_simulations(pattern: str | None) -> Counts:
         return sum(pool.map(simulate, tests, tests.values()), Counts())
 
 
-def build_earlier_releases(sample: bool) -> None:
-    """Only saves time. A test builds any release that is still missing, and reports the error if that fails."""
-    run([*IDLE, "env", "-C", "tests/integration", PYTHON, "-m", "harness.previous", *(["--sample"] if sample else [])], silence_s=IDLE_SILENCE_S)
+def build_previous_release() -> None:
+    """Only saves time. A test builds the release if it is still missing, and reports the error if that fails."""
+    run([*IDLE, "env", "-C", "tests/integration", PYTHON, "-m", "harness.previous"], silence_s=IDLE_SILENCE_S)
 
 
 def pytest_env(name: str, part: str) -> dict[str, str]:
@@ -357,7 +357,7 @@ def main() -> int:
         is_thorough = "release" in wanted and not quick
         built = {name: background.submit(build, name, []) for name in names[:1]}
         if is_thorough and not options.pattern:
-            background.submit(build_earlier_releases, options.sample)
+            background.submit(build_previous_release)
         built |= {name: background.submit(build, name, IDLE) for name in names[1:]}
         linted = background.submit(run_pass, "lint", functools.partial(lint, quick)) if "lint" in wanted else None
         # These run during the build, or while pytest collects its tests.

@@ -1,5 +1,4 @@
-// The display of one job, in the table and in the details. Behind a load balancer, the job can come
-// from an older agent, which sends no retry, or before 0.4.0 no next run, error, last failure or history.
+// The display of one job, in the table and in the details.
 import { clock, h, pauseHost, span } from './dom.js';
 
 const FAILURES = { failed: 'Failed', timeout: 'Timed out', aborted: 'Aborted', lost: 'Lost without a result' };

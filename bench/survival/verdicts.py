@@ -16,11 +16,7 @@ SUSPECT_CHANCE = 0.15  # Three stops among ten leaders, against none, have a cha
 MAX_REPEATS = 3
 
 # By release, client and path: the shortest outage, with the default term, in which more stops are an accepted cost.
-# That release left an agent without a store about 0.5 s sooner, because it sent a renewal on a connection that it had
-# not tried.
-ACCEPTED: dict[str, dict[tuple[str, str], float]] = {
-    "0.9p1": {("libelection", "storeless"): 6, ("electctl", "storeless"): 7}
-}
+ACCEPTED: dict[str, dict[tuple[str, str], float]] = {}
 
 
 class Trial(NamedTuple):

@@ -6,7 +6,7 @@
  * can still resign while it shuts down. The agent watches the command itself, and so needs no supervisor to stop.
  * It outlives the command while other processes finish their work (api/call/closing.h).
  *
- * The supervisor's process name is "agent-monitor" for compatibility. It is unrelated to the subcommand
+ * The supervisor's process name is "agent-monitor". It is unrelated to the subcommand
  * `monitor`.
  */
 #pragma once

@@ -21,8 +21,7 @@ static void on_heartbeat_response(struct http_request *http)
                  agent_candidates_parse(http->body, client->heartbeat.seen, client->heartbeat.user);
     if (!valid && http->err == EA_OK && http->status == 404 && !client->warned_no_heartbeats) {
         client->warned_no_heartbeats = true;
-        log_warning("election",
-                    "agent does not support heartbeats; priorities have no effect until it is upgraded");
+        log_warning("election", "heartbeats fail with 404, so priorities have no effect; check the proxy");
     }
     end_heartbeat(client);
 }

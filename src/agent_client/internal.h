@@ -35,7 +35,7 @@ struct agent_client {
      */
     struct election_heartbeat heartbeat;
     struct http_request heartbeat_request;
-    bool warned_no_heartbeats; /* True once we have logged that the agent does not support heartbeats. */
+    bool warned_no_heartbeats; /* True once we have logged that heartbeats fail with 404. */
 };
 
 /* Records the result of a call, and reports a change to the log and to the client's owner. */

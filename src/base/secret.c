@@ -247,12 +247,8 @@ bool secret_is_likely(struct str text)
 
 bool secret_is_masked(struct str url)
 {
-    static const char old_mask[] = ":********@"; /* earlier versions printed this mask */
     if (url.p == NULL || memmem(url.p, url.n, SECRET_MASK, strlen(SECRET_MASK)) == NULL) {
         return false;
-    }
-    if (memmem(url.p, url.n, old_mask, sizeof old_mask - 1) != NULL) {
-        return true;
     }
     struct buf masked = BUF_EMPTY;
     secret_add_url(&masked, url);

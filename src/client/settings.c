@@ -16,8 +16,8 @@
 #define DELAY_MAX_MS      86400000
 #define PROJECT_BYTES_MAX 200
 
-/* The size of the first released version of struct election_config. Smaller sizes are rejected. */
-#define SIZE_MIN (offsetof(struct election_config, user) + sizeof(void *))
+/* The size of struct election_config in version 1.1. Smaller sizes are rejected. */
+#define SIZE_MIN (offsetof(struct election_config, metadata) + sizeof(void *))
 
 static enum err load_name(char to[ELECTION_NAME_BYTES], const char *field, const char *from, size_t max,
                           struct error *error)

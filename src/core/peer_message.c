@@ -27,11 +27,6 @@ void peer_message_format(const struct peer_message *message, struct buf *out)
                type_names[message->type], message->token, STR_ARG(message->kind), STR_ARG(message->election),
                STR_ARG(message->candidate), message->priority, message->by_handover, message->waited_ms,
                message->drain_ms);
-    /*
-     * Append the lease version as two extra fields. Agents of older releases reject a message with extra
-     * fields. That is intended: they cannot check the version, so they could take over a lease that the
-     * leader has just renewed.
-     */
     if (message->version.by != 0) {
         buf_format(out, "\t%" PRIu64 "\t%" PRIu64, message->version.at, message->version.by);
     }

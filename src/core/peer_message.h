@@ -58,7 +58,7 @@ struct peer_message {
     bool by_handover;     /* The candidate is the target of a handover, so priorities do not apply. */
     /*
      * For PEER_STEP_DOWN, how long the candidate has been waiting. With `by_handover`, it is the handover's
-     * term instead. Earlier releases send 0 or the age of the handover there, and ignore what they receive.
+     * term instead.
      */
     int32_t waited_ms;
     int32_t drain_ms; /* For PEER_STEP_DOWN, how long the leader may take to stop. */

@@ -518,14 +518,6 @@ static void samples_store_info(struct scrape *scrape)
     }
 }
 
-static void samples_under_replicated(struct scrape *scrape)
-{
-    if (scrape->gauges != NULL) {
-        begin_sample(scrape, METRICS_ID_under_replicated, "");
-        end_sample(scrape, scrape->gauges->numbers[METRICS_ID_under_replicated_old_name]);
-    }
-}
-
 static void samples_connections(struct scrape *scrape)
 {
     static const char *const protocols[] = {"http1", "http2"};

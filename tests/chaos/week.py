@@ -80,7 +80,7 @@ def all_count(stage):
     for agent in stage.agents:
         page = agent.http("GET", "/metrics")[2]
         up = sum('election_agent_store_node_state{' in line and 'state="up"' in line and line.endswith(" 1") for line in page.splitlines())
-        if up != NODES or agent.metric("election_agent_store_wait_seconds") or agent.metric("election_agent_thin_elections"):
+        if up != NODES or agent.metric("election_agent_store_wait_seconds") or agent.metric("election_agent_under_replicated_leases"):
             return False
     return True
 

@@ -1,4 +1,5 @@
 """Programs that were written against a release work with today's libraries, and its libraries and agent work beside today's."""
+import re
 import shutil
 import time
 
@@ -8,26 +9,26 @@ import job_programs
 from harness import sdk
 from harness.agent import wait_for
 from harness.electctl import Electctl
-from harness.previous import BUILD_3, BUILD_4, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1, extract_release, released, released_file
+from harness.previous import SAMPLE, extract_release, released, released_file
 from harness.shard_workers import SOURCES, VARIANTS, Group
 from harness.version import VERSION
 from job_programs import Replica, Slot, checkpoint
 from job_scenario import completions, has_result, listed, stored
-from scenario import TERM, ask, with_asyncio
+from scenario import TERM, ask
 
 pytestmark = pytest.mark.thorough
 
 
-def released_program(release, path, language, directory):
+def released_program(release, path, language, directory, base="tests/clients"):
     """Builds the release's test program, which calls the functions of that release, against the current package."""
     source = directory / path.rpartition("/")[2]
-    source.write_text(released_file(release, f"tests/clients/{path}"))
+    source.write_text(released_file(release, f"{base}/{path}"))
     home = sdk.project("python" if language == "asyncio" else language)
     if language == "go":
         sdk.execute(sdk.go(), "build", "-ldflags=-s -w", "-o", directory / "adapter", source, cwd=home, GOMODCACHE=home / "modules")
         return [directory / "adapter"]
     if language == "java":
-        sdk.execute(*sdk.JAVAC, "-Xlint:-deprecation", "-cp", home / "client.jar", "-d", ".", source, cwd=directory)
+        sdk.execute(*sdk.JAVAC, "-cp", home / "client.jar", "-d", ".", source, cwd=directory)
         return [*sdk.JAVA, "-cp", f"{home}/client.jar:{directory}", source.stem]
     if language == "typescript":
         (directory / "node_modules").symlink_to(home / "node_modules")
@@ -35,33 +36,15 @@ def released_program(release, path, language, directory):
     return [home / "venv/bin/python", source]
 
 
-@with_asyncio
-@pytest.mark.parametrize("release", [BUILD_3, BUILD_4, RELEASE_0_2, RELEASE_0_3, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
-def test_the_released_adapter_works(rig, language, release, tmp_path):
-    source = sdk.ADAPTERS["python" if language == "asyncio" else language]
-    rig.command = [*released_program(release, f"adapters/{source}", language, tmp_path), *(["asyncio=1"] if language == "asyncio" else [])]
-    assert rig.candidate(term=10).expect("error")["type"] == "config"
-    leader = rig.leader(name="old", metadata="text", priority=2, grace=1000)
-    assert leader.query()["leader"] and {"fencing_token": leader.token, "metadata": "text"}.items() <= ask(leader, "leader").items()
-    ask(leader, "return", "finished")
-    assert not rig.lease()
-    ask(leader, "run", "started")
-    assert "work failed" in ask(leader, "fail", "error")["message"] and not rig.lease()
-    ask(leader, "run", "started")
-    leader.close()
-    assert leader.expect("canceled")["reason"] == "closed" and leader.expect("finished") and not rig.lease()
-    if release != BUILD_3:
-        service = rig.leader(mode="supervise")
-        ask(service, "fail", "on_stop")
-        service.expect("started")
-        assert "work failed" in ask(service, "status")["last_error"]
-        ask(service, "job", "job_started")
-        assert ask(service, "release", "job_done")["ran"]
-        service.close()
+@pytest.mark.parametrize("release", SAMPLE)
+def test_the_released_example_works(bare_rig, language, release, tmp_path):
+    path = str(sdk.EXAMPLES[language].relative_to(sdk.ROOT / "examples"))
+    example = bare_rig.spawn(*released_program(release, path, language, tmp_path, "examples"), "old", "job", bare_rig.agent.url)
+    example.wait_for(lambda: "working, with token" in example.output, "the work")
 
 
 @pytest.mark.parametrize("variant", VARIANTS)
-@pytest.mark.parametrize("release", [BUILD_4, RELEASE_0_2, RELEASE_0_3, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("release", SAMPLE)
 def test_the_released_shard_worker_works(bare_rig, variant, release, tmp_path):
     command = released_program(release, f"shard_workers/{SOURCES[variant]}", variant, tmp_path)
     with Group([bare_rig.agent.url], term=600000) as group:
@@ -94,7 +77,7 @@ def programs_with_released_library(release, language, directory, *paths):
     return [["env", f"PYTHONPATH={library}/src", "/usr/bin/python3", program] for program in programs]
 
 
-@pytest.mark.parametrize("release", [RELEASE_0_2, RELEASE_0_3, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("release", SAMPLE)
 def test_released_and_current_libraries_cooperate_on_either_agent(rig, language, release, tmp_path):
     old_adapter, old_worker = programs_with_released_library(release, language, tmp_path, f"adapters/{sdk.ADAPTERS[language]}", f"shard_workers/{SOURCES[language]}")
     for program in released("election-agent", release), "election-agent":
@@ -132,7 +115,7 @@ def replica_path(language):
     return f"jobs/replica/{job_programs.source('replica', language).name}"
 
 
-@pytest.mark.parametrize("release", [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("release", SAMPLE)
 def test_the_released_service_with_jobs_works(bare_rig, language, release, tmp_path):
     replica = Replica(released_program(release, replica_path(language), language, tmp_path), bare_rig.agent.url, name="old")
     bare_rig.programs.append(replica)
@@ -141,7 +124,7 @@ def test_the_released_service_with_jobs_works(bare_rig, language, release, tmp_p
     has_result(bare_rig.agent, "succeeded", 0, 1, "old")
 
 
-@pytest.mark.parametrize("release", [RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("release", SAMPLE)
 def test_released_and_current_libraries_share_jobs(bare_rig, language, release, start, tmp_path):
     """An upgrade and its rollback."""
     agent, later = bare_rig.agent, Slot(3600)
@@ -153,9 +136,6 @@ def test_released_and_current_libraries_share_jobs(bare_rig, language, release, 
         replica.add("report", "@every 1s").add("later", later.schedule)
     old.supervise().expect("completed")
     wait_for(lambda: checkpoint(agent, "later"), "the registration")
-    if release == RELEASE_0_3:
-        status, _, error = Electctl(agent).run("jobs", "run", "later")
-        assert status != 0 and "upgrade" in error
 
     new.supervise()
     shared_until = time.time() + 3
@@ -173,11 +153,11 @@ def test_released_and_current_libraries_share_jobs(bare_rig, language, release, 
     assert [replica.messages for replica in replicas] == [[], [], []] and {row["state"] for row in listed(agent).values()} == {"ok"}
 
 
-@pytest.mark.parametrize("release, required", [(BUILD_4, "0.1.0"), (RELEASE_0_5, "0.5.0"), (RELEASE_0_6, "0.6.0"), (RELEASE_0_7, "0.7.0"), (RELEASE_0_8, "0.8.0"), (RELEASE_0_9, "0.9.0"),
-                                               (RELEASE_0_9_1, "0.9.1"), (RELEASE_1_0, "1.0.0"), (RELEASE_1_0_1, "1.0.1")])
-def test_go_get_upgrades_a_program_that_requires_the_released_module(tmp_path, release, required):
+@pytest.mark.parametrize("release", SAMPLE)
+def test_go_get_upgrades_a_program_that_requires_the_released_module(tmp_path, release):
     """The module cache is empty, and go.sum has the checksums of that release."""
     extract_release(release, tmp_path, "CHANGELOG.md", "LICENSE", "meson.build", "tools/clients.sh", "clients/go")
+    required = re.search(r"^## ([\d.]+)", (tmp_path / "CHANGELOG.md").read_text(), re.M)[1]
     app = tmp_path / "app"
     app.mkdir()
     (app / "main.go").write_text(f'package main\nimport _ "{sdk.GO_MODULE}/election"\nfunc main() {{}}\n')

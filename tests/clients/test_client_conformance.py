@@ -262,7 +262,6 @@ def test_work_that_returns_or_fails_ends_the_run(rig):
     rig.proxy.faults["DELETE"] = [replace(502, "")]
     leader.send("return")
     leader.expect("finished")
-    leader.logs("election stopped because the work returned")
     assert not rig.lease()
     leader.send("run")
     leader.expect("started")

@@ -15,7 +15,7 @@ from harness.agent import BUILD, wait_for
 from harness.alerts import Recording
 from harness.electctl import Electctl
 from harness.postgres import Postgres
-from harness.previous import RELEASE_0_2, RELEASE_0_3, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1, released
+from harness.previous import PREVIOUS, released
 from job_programs import LONG_TERM, Slot, checkpoint, last_attempt, start_replica, store_checkpoint
 from job_scenario import (LANGUAGES, completions, every_language, has_checked, has_result, inject, is_vacant, job_of, last_error, listed, other_attempt,
                           owed, revoke, sent, stored, timestamp, with_asyncio, with_members)
@@ -92,7 +92,7 @@ def on_store(rig, stack, store):
 
 
 @thorough
-@pytest.mark.parametrize("store", ["embedded", "redis", "postgresql", "kubernetes", RELEASE_0_2, RELEASE_0_3, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("store", ["embedded", "redis", "postgresql", "kubernetes", PREVIOUS])
 def test_a_job_moves_between_languages_on_every_store(bare_rig, store):
     """Each language reads the record of the one before it."""
     with contextlib.ExitStack() as stack:

@@ -1,7 +1,6 @@
 """Services that `election-agent exec` starts through a launcher, which exits before they do."""
 import contextlib
 import os
-import shutil
 import signal
 
 import pytest
@@ -9,7 +8,6 @@ import pytest
 from harness import sdk
 from harness.agent import wait_for
 from harness.postgres import Postgres
-from harness.previous import RELEASE_0_2, extract_release
 from harness.replicas import LEASES, STARTUP_S, Replicas, service
 
 pytestmark = [pytest.mark.thorough, pytest.mark.timed]
@@ -71,12 +69,6 @@ def restart_and_abandon(directory, command):
 
 def test_a_stopped_service_resigns_and_an_orphan_stops_leading(tmp_path, language):
     restart_and_abandon(tmp_path, service(language))
-
-
-def test_the_released_library_does_the_same(tmp_path):
-    extract_release(RELEASE_0_2, tmp_path, "clients/python/src")
-    script = shutil.copy(sdk.ROOT / "tests/clients/services/service.py", tmp_path / "clients/python/src")
-    restart_and_abandon(tmp_path, ["/usr/bin/python3", script])
 
 
 def test_a_job_that_outlasts_npm_by_a_term_keeps_its_lease(tmp_path):

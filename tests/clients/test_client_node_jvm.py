@@ -8,7 +8,6 @@ import pytest
 
 from harness import certificates, sdk
 from harness.agent import wait_for
-from harness.previous import BUILD_3, released_file
 from scenario import java_program
 
 pytestmark = pytest.mark.thorough
@@ -66,11 +65,6 @@ def test_the_jars_contain_sources_javadoc_and_a_working_readme(bare_rig, tmp_pat
     assert b"supervise" in zipfile.ZipFile(next(packages.glob("*-javadoc.jar"))).read("electionagent.client/electionagent/client/Election.html")
     (tmp_path / "Service.java").write_text(readme_example(zipfile.ZipFile(sdk.project("java") / "client.jar").read("META-INF/README.md").decode()))
     leads_and_resigns(bare_rig, signal.SIGTERM, *compile_java(tmp_path, "Service.java"), "Service")
-
-
-def test_the_java_lifecycle_of_the_previous_release_is_unchanged(bare_rig, tmp_path):
-    (tmp_path / "Lifecycle.java").write_text(released_file(BUILD_3, "tests/clients/java/Lifecycle.java"))
-    sdk.execute(*compile_java(tmp_path, "-Xlint:-deprecation", "Lifecycle.java"), "-ea", "Lifecycle", bare_rig.agent.url, cwd=tmp_path)
 
 
 @pytest.mark.parametrize("language", ["typescript", "java"])

@@ -94,7 +94,6 @@ def test_status_reports_the_failure_that_ended_a_background_election(rig, langua
     status = ask(leader, "status")
     assert status["running"] and status["leading"] and status["last_error"] is None and status["last_contact"] <= time.time() * 1000 + 1
     ask(leader, "fail", "error")
-    wait_for(lambda: re.search("election stopped.*" + ("work failed" if language == "go" else r"adapter\."), leader.output, re.I | re.S), "the log")
     status = ask(leader, "status")
     assert not status["running"] and not status["leading"] and "work failed" in status["last_error"]
 

@@ -81,7 +81,7 @@ def test_asyncio_accepts_plain_functions(bare_rig):
     assert program.ended() == 0 and not program.output, program.output
 
 
-def test_python_rejects_if_leader_as_a_decorator_and_deprecates_start(bare_rig):
+def test_python_rejects_if_leader_as_a_decorator(bare_rig):
     program = python_program(bare_rig, """
         import functools, xmlrpc.client
         election = Election("job")
@@ -99,7 +99,6 @@ def test_python_rejects_if_leader_as_a_decorator_and_deprecates_start(bare_rig):
                     pass
             except TypeError as error:
                 print(error)
-        election.start(job).result()
     """)
     assert program.ended() == 0, program.output
-    assert program.output.count("if_leader is not a decorator") == 2 and "DeprecationWarning: start() is deprecated" in program.output
+    assert program.output.count("if_leader is not a decorator") == 2

@@ -52,7 +52,7 @@ def write_images(build: pathlib.Path, output: pathlib.Path, work: pathlib.Path) 
 
     agent = assemble("election-agent", work / "bin/election-agent", "/usr/bin/sleep")
     write_archive(agent, output, [f"registry.example/election-agent:{VERSION}"], "/usr/bin/election-agent")
-    tags = [f"registry.example/elector:{VERSION}", f"elector:{VERSION}", "elector:0.1.0"]  # the last is for manifests of earlier releases
+    tags = [f"registry.example/elector:{VERSION}", f"elector:{VERSION}"]
     write_archive(assemble("elector", work / "bin/elector"), output, tags, "/usr/bin/elector")
 
     jobs = assemble("jobs", work / "bin/electctl", "/usr/bin/sh", "/usr/bin/sleep")

@@ -16,7 +16,7 @@ from harness.agent import BUILD, free_port, wait_for
 from harness.calls import Client
 from harness.holders import Holder, stubs
 from harness.program import SANITIZER, Program
-from harness.previous import RELEASE_0_2, released
+from harness.previous import PREVIOUS, released
 from test_exec import AGENT, Command, environment
 
 EXITING = "election-agent/exiting"
@@ -304,7 +304,7 @@ SLOW_COMMAND = "trap 'echo canceled; exit' TERM; echo working; until [ -e finish
 
 @pytest.mark.thorough
 @pytest.mark.timed
-@pytest.mark.parametrize("release, flags", [(None, []), (None, ["--once-per=24h"]), (RELEASE_0_2, ["--priority=1"])],
+@pytest.mark.parametrize("release, flags", [(None, []), (None, ["--once-per=24h"]), (PREVIOUS, ["--priority=1"])],
                          ids=["service", "job", "released"])
 def test_electctl_run_stops_a_service_and_finishes_a_job_after_its_launcher_has_exited(tmp_path, release, flags):
     electctl = released("electctl", release) if release else BUILD / "electctl"

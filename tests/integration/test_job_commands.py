@@ -19,7 +19,7 @@ from harness.events import Events
 from harness.faulty_link import FaultyLink
 from harness.pairs import LONG, eventually, postgres_for
 from harness.postgres import PgBouncer
-from harness.previous import RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1, released, released_file
+from harness.previous import SAMPLE, released
 from harness.program import BUILD, NotYet, Program, wait_for
 from harness.redis_setup import all_count, managed, servers  # noqa: F401
 from harness.rest_calls import campaign, leader_of, resign
@@ -431,11 +431,7 @@ def test_a_pause_suppresses_the_metrics_of_a_failure_for_a_limited_time(clock, s
 
 @thorough
 @on_one_agent
-@pytest.mark.parametrize("rules", ["current", "released"])
-def test_a_paused_job_alerts_only_if_it_does_not_run_afterward(clock, site, tmp_path, monkeypatch, rules):
-    if rules == "released":
-        (tmp_path / "rules.yaml").write_text(released_file(RELEASE_0_3, "deploy/prometheus/alerts.yaml"))
-        monkeypatch.setattr("harness.alerts.RULES", tmp_path / "rules.yaml")
+def test_a_paused_job_alerts_only_if_it_does_not_run_afterward(clock, site, tmp_path):
     site.write("failed", attempt=attempt("failed"))
     site.write("missed", due_at=PAST)
     assert site.run("jobs", "pause", "--all", "--for=10m")[0] == YES
@@ -448,55 +444,7 @@ def test_a_paused_job_alerts_only_if_it_does_not_run_afterward(clock, site, tmp_
 
 @thorough
 @pytest.mark.parametrize("site", ["redis"], indirect=True)
-def test_release_0_3_shares_records(site, agents):
-    def run_old(*words):
-        command = site.start(*words, program=released("electctl", RELEASE_0_3))
-        return command.ended(), command.output
-
-    def is_part(old, new):
-        return all(is_part(value, new[key]) for key, value in old.items()) if isinstance(old, dict) else old == new
-
-    old_agent = agents("old", DRIVER=None, EMBEDDED_PATH=None, STORE=site.targets[-1][1])
-    old_agent.program = released("election-agent", RELEASE_0_3)
-    old_agent.start()
-    assert run_old("run", "job", NOON, "--", "false")[0] == 1
-    assert is_part(old_agent.json("GET", "/jobs")[1]["jobs"][0], site.show())
-    assert "upgrade" in site.run("jobs", "pause", "job", "--for=1h")[2]
-
-    assert site.run("run", "job", NOON, *WORK) == (0, "", "")
-    for words in (["pause", "--for=1h"], ["resume"], ["show"]):
-        assert Electctl(old_agent).run("jobs", *words, "job")[0] == YES
-    [row] = old_agent.json("GET", "/jobs")[1]["jobs"]
-    assert "history" not in row and is_part(row, site.show()) and json.loads(run_old("jobs", "-o", "json")[1]) == {"jobs": [row]}
-    assert run_old("run", "job", NOON, *WORK) == (0, "") and read("work") == "x"
-
-
-@thorough
-@pytest.mark.parametrize("site", ["redis"], indirect=True)
-def test_release_0_4_shares_records(site, agents):
-    def run_old(*words):
-        command = site.start(*words, program=released("electctl", RELEASE_0_4))
-        return command.ended(), command.output
-
-    old_agent = agents("old", DRIVER=None, EMBEDDED_PATH=None, STORE=site.targets[-1][1])
-    old_agent.program = released("election-agent", RELEASE_0_4)
-    old_agent.start()
-    for name, limit in ("job", 1), ("again", 2):
-        assert site.run("run", name, NOON, f"--attempts={limit}", "--", "false")[0] == 1
-    assert site.stored()["max_attempts"] == 1 and site.stored("again")["retry_at"] and site.show()["attempts_exhausted"]
-    for row in old_agent.json("GET", "/jobs")[1]["jobs"]:
-        assert row.items() < site.show(row["election"]).items()
-    assert run_old("run", "again", NOON, *WORK)[0] == run_old("jobs", "pause", "job", "--for=1h")[0] == 0
-
-    before = site.stored()
-    assert "max_attempts" not in before and not site.show()["attempts_exhausted"] and site.show("again")["history"] == "r"
-    assert Electctl(old_agent).run("jobs", "pause", "--all", "--for=2h", "--cancel")[0] == YES
-    assert site.stored() == {**before, "paused_until": site.show()["paused_until"]} != before
-
-
-@thorough
-@pytest.mark.parametrize("site", ["redis"], indirect=True)
-@pytest.mark.parametrize("release", [RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("release", SAMPLE)
 def test_an_earlier_release_shares_retry_times_and_attempt_limits(site, agents, release):
     old, new = released("electctl", release), BUILD / "electctl"
     old_agent = agents("old", DRIVER=None, EMBEDDED_PATH=None, STORE=site.targets[-1][1])

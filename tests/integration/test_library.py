@@ -112,7 +112,6 @@ def test_followers_see_the_metadata_of_each_leader(redis, node, way):
     b = node([redis], "b", metadata="other", **settings)
     b.wait("change a ")
     assert b.ask("stats", "metadata") == "metadata 10.0.0.5:9000"
-    assert b.wait("short-stats")[2] == "short-stats 0 !"
     a.tell("down")
     a.wait(f"change b {b.token()}")
     assert [one.ask("stats", "metadata") for one in (a, b)] == ["metadata other"] * 2

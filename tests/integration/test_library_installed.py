@@ -9,7 +9,7 @@ import tempfile
 import pytest
 
 from harness.agent import BUILD, SLOW, wait_for
-from harness.previous import BUILD_1, BUILD_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1, install_release, released_file
+from harness.previous import SAMPLE, install_release, released_file
 from harness.terminal import Terminal
 from harness.version import VERSION
 from test_tour import ROOT
@@ -118,7 +118,7 @@ def test_pkg_config_accepts_a_request_for_an_earlier_version(tree):
     assert "-lelection" in tree.flags("--libs", "election >= 0.1.0")
 
 
-@pytest.mark.parametrize("commit", [BUILD_1, BUILD_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("commit", SAMPLE)
 def test_a_program_that_was_built_for_a_release_runs_with_this_library(tree, redis, tmp_path, commit):
     """The stub has the soname and the symbol versions of that release, so the program is the one that its library would have linked."""
     for path in ("include/election.h", "examples/c/minimal.c", "src/client/election.map"):
@@ -136,9 +136,10 @@ def test_a_program_that_was_built_for_a_release_runs_with_this_library(tree, red
         terminal.end()
 
 
-@pytest.mark.parametrize("commit, version", [(RELEASE_0_9_1, "0.9.1"), (RELEASE_1_0, "1.0.0"), (RELEASE_1_0_1, "1.0.1")])
-def test_a_program_loads_this_library_after_an_installation_over_a_release(tmp_path, commit, version):
+@pytest.mark.parametrize("commit", SAMPLE)
+def test_a_program_loads_this_library_after_an_installation_over_a_release(tmp_path, commit):
     """The release's file stays in place, and ldconfig links the soname to the file with the highest version."""
+    version = re.search(r"^## ([\d.]+)", released_file(commit, "CHANGELOG.md"), re.M)[1]
     root = tmp_path / "root"
     install_release(commit, root)
     (library,) = root.rglob("libelection.so")

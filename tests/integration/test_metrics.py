@@ -43,7 +43,7 @@ def test_an_agent_that_runs_writes_every_metric(agents, redis, clock):
 
 def test_the_dashboard_the_alerts_and_the_documents_name_metrics_that_exist():
     asked = {}
-    for file in [ALERTS, ROOT / "deploy/grafana/election-agent.json", *ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]:
+    for file in [ALERTS, ROOT / "deploy/grafana/election-agent.json", *set(ROOT.glob("*.md")) - {ROOT / "CHANGELOG.md"}, *ROOT.glob("docs/**/*.md")]:
         for name in re.findall(r"\b(election_agent_(?!client\b)\w+|process_(?:cpu|resident|open|max|start)_\w+)", file.read_text()):
             asked[name] = file.name
     assert len(asked) > 25
@@ -51,7 +51,7 @@ def test_the_dashboard_the_alerts_and_the_documents_name_metrics_that_exist():
     # The dashboard leaves nothing out but what others' dashboards ask for.
     shown = " ".join(queries())
     assert {name for name in DECLARED if name not in shown} == {"election_agent_zone_coordinator_is_disconnected", "election_agent_disconnected_peers",
-                                                                "election_agent_disconnected_redis_backends", "election_agent_thin_elections"}
+                                                                "election_agent_disconnected_redis_backends"}
 
 
 def test_each_alert_says_what_is_wrong_and_what_to_do():

@@ -7,7 +7,7 @@ import pytest
 from harness.contenders import Contenders
 from harness.electctl import NO, Electctl
 from harness.pairs import postgres_for
-from harness.previous import BUILD_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1, released
+from harness.previous import SAMPLE, released
 from harness.program import BUILD
 from harness.redis_setup import make_cluster, servers  # noqa: F401
 from harness.rest_calls import campaign, extend, leader_of, resign
@@ -27,7 +27,7 @@ def store(request, clock, servers):  # noqa: F811
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("release", [BUILD_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("release", SAMPLE)
 def test_old_and_new_agents_share_elections_shards_and_jobs(store, agents, clock, release):
     url, mode = store
     old_electctl, new_electctl = released("electctl", release), BUILD / "electctl"

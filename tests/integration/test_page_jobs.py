@@ -115,19 +115,3 @@ def test_a_pause_appears_without_a_reload_and_the_error_stays_selected(agent, ch
         assert Electctl(agent).run("jobs", *words)[0] == 0
         page.until(lambda state=state: page.text("#job-rows .state") == state, state)
     assert chromium.execute_script("return getSelection().toString()") == MARKUP
-
-
-def test_a_listing_from_an_older_agent_is_shown(agent, chromium):  # noqa: F811
-    page = open_page(chromium, agent, backup=recovered(), new=record())
-    chromium.execute_script("""const real = fetch;
-        const released = ['jobs', 'next_page_token', 'kind', 'election', 'state', 'leader', 'schedule', 'due_at', 'last_success', 'last_attempt',
-                          'at', 'result', 'host', 'duration', 'attempts', 'status'];
-        window.fetch = async (url, options) => {
-            const response = await real(url, options);
-            return url.pathname === '/jobs' ? new Response(JSON.stringify(await response.json(), released), response) : response;
-        };""")
-    store_job(agent, "report", record(attempt=attempt("failed", error="KeyError")))
-    page.until(lambda: [row["Next run"] for row in table(page).values()] == ["Unknown\n0 2 * * *"] * 3, "the older listing")
-    assert {name: (row["State"], row["Last failure"].split("\n")[0], row["Last 30 results"]) for name, row in table(page).items()} == {
-        "report": ("failed", "Failed with status 1", NONE), "backup": ("ok", NONE, NONE), "new": ("never run", NONE, NONE)}
-    assert not page.all("#job-legend")[0].is_displayed() and page.words() == []

@@ -11,7 +11,7 @@ from harness import sdk
 from harness.agent import Agent
 from harness.electctl import Electctl
 from harness.pairs import postgres_for
-from harness.previous import RELEASE_0_6, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1, released
+from harness.previous import PREVIOUS, released
 from harness.program import BUILD, Program, wait_for
 from harness.redis import Server
 from harness.redis_setup import PATIENT, on, servers  # noqa: F401
@@ -94,12 +94,7 @@ def start_agent(request: pytest.FixtureRequest, agents: Callable[..., Agent], st
 @pytest.mark.parametrize("store, route, release", [
     ("postgres", "--store", None), ("redis", "--host", None),
     pytest.param("postgres", "--host", None, marks=pytest.mark.repetition), pytest.param("redis", "--store", None, marks=pytest.mark.repetition),
-    pytest.param("postgres", "--store", RELEASE_0_6, marks=pytest.mark.thorough, id="0.6 leader"),
-    pytest.param("postgres", "--store", RELEASE_0_8, marks=pytest.mark.thorough, id="0.8 leader"),
-    pytest.param("postgres", "--store", RELEASE_0_9, marks=pytest.mark.thorough, id="0.9 leader"),
-    pytest.param("postgres", "--store", RELEASE_0_9_1, marks=pytest.mark.thorough, id="0.9p1 leader"),
-    pytest.param("postgres", "--store", RELEASE_1_0, marks=pytest.mark.thorough, id="1.0 leader"),
-    pytest.param("postgres", "--store", RELEASE_1_0_1, marks=pytest.mark.thorough, id="1.0p1 leader")])
+    pytest.param("postgres", "--store", PREVIOUS, marks=pytest.mark.thorough, id="released leader")])
 def test_the_pause_of_a_direct_leader_lasts_as_requested(request: pytest.FixtureRequest, agents: Callable[..., Agent], store: str, route: str,
                                                          release: str | None) -> None:
     def pause() -> None:
@@ -177,38 +172,3 @@ def test_only_a_used_or_running_pause_lengthens_the_hold_off_on_redis(agents: Ca
     blocked = wait_for(lambda: re.search(r"retry in (\d+) s", campaign(agent, "scheduler", "ann", TERM_MS)[1].get("message", "")), "the rejection")
     assert history == "used" or (int(blocked[1]) > 120) == (history == "running")
     assert ("a pause for up to" in succeeds("doctor", "--store", node.url)) == (history != "resumed")
-
-
-@pytest.mark.thorough
-def test_a_renewal_by_an_earlier_release_counts_as_a_use(request: pytest.FixtureRequest, agents: Callable[..., Agent]) -> None:
-    """That release marks the write as a mere renewal, so the new agent rebuilds the row from its cache."""
-    server = postgres_for(request)
-    old, new = (agents(name, DRIVER=None, EMBEDDED_PATH=None, STORE=server.url()) for name in ("old", "new"))
-    old.program = released("election-agent", RELEASE_0_6)
-    for agent in old, new:
-        agent.start()
-    assert new.json("PUT", "/election/scheduler", {"leader": "maintenance", "term": PAUSE_MS})[0] == 200
-    wait_for(lambda: extend(old, "scheduler", "maintenance", PAUSE_MS)[0] == 200, "the renewal")
-    assert '"renews"' in server.sql("SELECT value FROM ela_records WHERE key LIKE 'election/%'")
-    assert campaign(old, "other", "ann", TERM_MS)[1]["elected"]
-    wait_for(lambda: "ann" in str(new.json("GET", "/elections/default")[1]), "the next poll")
-    assert resign(new, "scheduler", "maintenance")[0] == 200
-    assert f'"longest":{PAUSE_MS},' in server.sql("SELECT value FROM ela_records WHERE key = 'election/default/scheduler'")
-
-
-@pytest.mark.thorough
-def test_an_earlier_release_waits_for_the_term_of_a_handover_after_an_eviction(agents: Callable[..., Agent],
-                                                                              servers: Callable[..., list[Server]]) -> None:  # noqa: F811
-    [node] = servers(1, "--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru")
-    old = agents(**on([node], LEASE_MAX_TERM="1h", **PATIENT))
-    old.program = released("election-agent", RELEASE_0_6)
-    old.start()
-    assert campaign(old, "other", "ann", TERM_MS)[1]["elected"]
-    wait_for(lambda: node.call("HGET", "ela/info/node", "terms"), "the recent terms")
-    old.stop()
-    succeeds("elect", "handover", "scheduler", "bob", "10m", "--store", node.url)
-    node.call("CONFIG", "SET", "maxmemory", 1)
-    wait_for(lambda: not node.call("GET", "ela/scheduler"), "the eviction")
-    node.call("CONFIG", "SET", "maxmemory", "100mb")
-    old.start()
-    assert int(wait_for(lambda: node.call("HGET", "ela/info/node", "holdoff"), "the hold-off").split()[3]) == PAUSE_MS

@@ -10,7 +10,6 @@ import pytest
 
 from harness.holders import Holder
 from harness.postgres import Postgres, program
-from harness.previous import RELEASE_0_2, released
 from harness.program import Program, wait_for
 from harness.rest_calls import campaign, extend
 
@@ -29,13 +28,13 @@ class Listener(Program):
         super().__init__()
         self.postgres, self.prefix, self.marks = postgres, prefix, 0
         self.run(program("psql"), "-XqAt", postgres.url(), stdin=subprocess.PIPE)
-        self.write_line(f"LISTEN {prefix}_changes;")
+        self.write_line(f'LISTEN "public.{prefix}_changes";')
         self.notified_keys()
 
     def notified_keys(self):
         """Notifications arrive in commit order, so all earlier ones precede the mark."""
         self.marks += 1
-        self.write_line(f"NOTIFY {self.prefix}_changes, 'mark {self.marks}';")
+        self.write_line(f"NOTIFY \"public.{self.prefix}_changes\", 'mark {self.marks}';")
         self.wait_for(lambda: f'"mark {self.marks}"' in self.output, "the notification")
         return set(re.findall(r'payload "(message/[^"]*)"', self.output))
 
@@ -129,23 +128,6 @@ def test_a_quiet_candidate_preempts_a_leader_whose_priority_gets_worse(site, res
     if restarts:
         one.stop()
         one.start()
-    wait_for(lambda: renew(one, 2) == "old", "the successor")
-    client.kill()
-
-
-@pytest.mark.thorough
-@pytest.mark.parametrize("old", ["leader", "waiter"])
-def test_preemption_beside_a_released_agent(site, old):
-    one, two, listener = site
-    replaced = one if old == "leader" else two
-    replaced.stop()
-    replaced.program = released("election-agent", RELEASE_0_2)
-    replaced.start()
-    assert campaign(one, "job", "leader", TERM)[1]["elected"]
-    for _ in range(5):
-        call_again(two, 1)
-        assert not renew(one, 1)
-    client = start_waiting(two, "old", waited=WAITED, priority=1)
     wait_for(lambda: renew(one, 2) == "old", "the successor")
     client.kill()
 

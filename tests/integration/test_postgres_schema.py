@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from harness.postgres import PASSWORD, PgBouncer, program
-from harness.previous import RELEASE_0_2, released
+from harness.previous import released
 from harness.program import Program, wait_for
 from harness.rest_calls import campaign, extend, leader_of, resign, says
 from test_postgres import LONG, on, postgres, prefix  # noqa: F401
@@ -31,7 +31,7 @@ def move_of_the_manual():
 
 def old_agent(make, url, key_prefix):
     agent = make(url, KEY_PREFIX=key_prefix)
-    agent.program = released("election-agent", RELEASE_0_2)
+    agent.program = released("election-agent")
     return agent.start()
 
 
@@ -76,7 +76,7 @@ def test_simultaneous_first_starts_with_different_schemas_create_one_store(postg
     agents = on(postgres.url(database), KEY_PREFIX="election.ela"), on(postgres.url(database), KEY_PREFIX=None)
     lock = Program().run(program("psql"), "-XqAt", postgres.url(database), stdin=subprocess.PIPE)
     try:
-        lock.write_line("SELECT 'locked' FROM pg_advisory_lock(hashtext('ela_changes'));")
+        lock.write_line("SELECT 'locked' FROM pg_advisory_lock(hashtext('election-agent DDL'));")
         lock.wait_for(lambda: "locked" in lock.output, "the lock")
         for agent in agents:
             agent.spawn()
@@ -127,20 +127,6 @@ def test_the_script_creates_no_second_store(postgres, database, schema, other, a
     assert "ERROR" not in psql(f"{schema}.ela") + psql(f"{schema}.ela")
     assert advice in psql(*other)
     assert postgres.sql("SELECT DISTINCT schemaname FROM pg_tables WHERE tablename LIKE 'ela%'", database) == schema
-
-
-@pytest.mark.thorough
-def test_two_stores_of_release_0_2_stay_separate(postgres, database):  # noqa: F811
-    """One of them happens to be in a schema that is named election."""
-    url = postgres.url(database)
-    postgres.sql("CREATE SCHEMA election", database, "app")
-    for schema in "election", "public":
-        subprocess.run([released("electctl", RELEASE_0_2), "run", "--store", f"{url}?schema={schema}", *ONCE, schema, "--", "true"], check=True, timeout=120)
-    for key_prefix in [], ["election.ela"]:
-        postgres.sql(electctl("store", "schema", "app", *key_prefix).stdout, database, "app")
-    for query, schema in ("", "public"), ("?schema=public", "public"), ("?schema=election", "election"):
-        assert electctl("run", "--store", url + query, *ONCE, schema, "--", "echo", "ran").stdout == ""
-    assert job_runs(url, *ONCE) and job_runs(url, *OWN, *ONCE)
 
 
 @pytest.mark.thorough
@@ -203,8 +189,7 @@ def is_notified(server, name, sender, channel):
 
 
 def test_processes_that_select_the_tables_differently_share_their_channels(postgres, database, on):  # noqa: F811
-    """Release 0.2 uses the channel that is named after its key prefix."""
-    url, channels = postgres.url(database), ['LISTEN "election.ela_changes"', 'LISTEN "ela_changes"']
+    url, channels = postgres.url(database), ['LISTEN "election.ela_changes"']
     postgres.sql(f"ALTER DATABASE {database} SET log_statement = 'all'")
     for query, key_prefix in ("", "election.ela"), ("?schema=election", None), ("", None):
         postgres.log.clear()
@@ -219,11 +204,11 @@ def test_separate_stores_do_not_wake_each_other_and_a_long_schema_name_works(pos
     url, long = postgres.url(database), "s" * 63
     postgres.sql(f"CREATE SCHEMA tenant AUTHORIZATION app; CREATE SCHEMA {long} AUTHORIZATION app", database)
     assert is_notified(postgres, database, on(f"{url}?schema={long}", KEY_PREFIX=None).start(), f"LISTEN {long}")
-    assert not is_notified(postgres, database, on(url, KEY_PREFIX="tenant.ela").start(), "LISTEN ela_changes")
+    assert not is_notified(postgres, database, on(url, KEY_PREFIX="tenant.ela").start(), f'LISTEN {long}')
 
 
 @pytest.mark.thorough
-def test_beside_release_0_2_on_its_tables_before_and_after_a_move(postgres, database, on):  # noqa: F811
+def test_beside_the_previous_release_on_its_tables_before_and_after_a_move(postgres, database, on):  # noqa: F811
     def take_turns(old, new, token):
         for one, two in (new, old), (old, new):
             for agent in one, two:
@@ -238,7 +223,7 @@ def test_beside_release_0_2_on_its_tables_before_and_after_a_move(postgres, data
     url = postgres.url(database)
     old = old_agent(on, url, None)
     token = campaign(old, "job", "a", LONG)[1]["token"]
-    subprocess.run([released("electctl", RELEASE_0_2), "run", "--store", url, *ONCE, "backup", "--", "true"], check=True, timeout=120)
+    subprocess.run([released("electctl"), "run", "--store", url, *ONCE, "backup", "--", "true"], check=True, timeout=120)
     new = on(url, KEY_PREFIX=None).start()
     assert not job_runs(url, *ONCE) and not says(new, "warning")
     token = take_turns(old, new, token)

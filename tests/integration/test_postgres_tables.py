@@ -1,15 +1,13 @@
-"""Where the tables of the PostgreSQL store are found, when they are created, and the tables of earlier releases."""
-import subprocess
+"""Where the tables of the PostgreSQL store are found, and when they are created."""
 
 import pytest
 
 from harness.postgres import PASSWORD, PgBouncer
-from harness.previous import released
 from harness.program import wait_for
 from test_postgres import LONG, on, open_transaction, postgres, prefix  # noqa: F401
 from test_postgres_clients import electctl, findings, job_runs
 from test_postgres_urls import fails_with
-from test_redis import campaign, extend, leader_of, resign
+from test_redis import campaign
 
 pytestmark = pytest.mark.xdist_group("postgres tables")
 
@@ -89,37 +87,3 @@ def test_polls_skip_dead_rows_and_doctor_reports_them(postgres, on, prefix):  # 
         assert "is bloated" in findings(postgres.url(), "--redis-prefix", prefix)
     postgres.sql(f"VACUUM FULL {table}")
     assert "is bloated" not in findings(postgres.url(), "--redis-prefix", prefix)
-
-
-@pytest.mark.thorough
-@pytest.mark.parametrize("owner", [True, False], ids=["owner", "no-ddl"])
-def test_beside_build_3_on_its_tables(postgres, database, on, owner):  # noqa: F811
-    def old_electctl(*arguments):
-        return subprocess.run([released("electctl"), *arguments], capture_output=True, text=True, timeout=120, check=True).stdout
-
-    def has_index():
-        return postgres.sql("SELECT to_regclass('own.ela_version') IS NOT NULL", database) == "t"
-
-    role = "app" if owner else database
-    postgres.sql(f"""CREATE ROLE {database} LOGIN PASSWORD '{PASSWORD}'; CREATE SCHEMA own AUTHORIZATION app; GRANT USAGE ON SCHEMA own TO {role};
-                     ALTER DATABASE {database} SET search_path = own""", database)
-    postgres.sql(old_electctl("store", "schema", role), database, "app")
-    url = postgres.url(database, role)
-    old = on(url, KEY_PREFIX=None)
-    old.program = released("election-agent")
-    token = campaign(old.start(), "job", "a", LONG)[1]["token"]
-    assert old_electctl("run", "--store", url, *ONCE, "backup", "--", "echo", "ran") == "ran\n"
-
-    new = on(url, KEY_PREFIX=None).start()
-    assert has_index() == owner and ("ela_version is missing" in findings(url)) != owner
-    assert not job_runs(url, *ONCE) and not campaign(new, "job", "b", LONG)[1]["elected"]
-    for one, two in ((new, old), (old, new)):
-        assert extend(one, "job", "a", LONG, token=token)[0] == extend(two, "job", "a", LONG, token=token)[0] == resign(one, "job", "a")[0] == 200
-        wait_for(lambda: not two.metric("election_agent_elections"), "the resignation to be polled")
-        previous, token = token, campaign(one, "job", "a", LONG)[1]["token"]
-        wait_for(lambda: two.metric("election_agent_elections") == 1, "the grant to be polled")
-        assert token > previous and leader_of(two, "job") == "a"
-    assert electctl("run", "--store", url, *ONCE, "report", "--", "echo", "ran").stdout == "ran\n"
-    assert old_electctl("run", "--store", url, *ONCE, "report", "--", "echo", "ran") == ""
-    postgres.sql(electctl("store", "schema", role).stdout, database, "app")
-    assert has_index() and extend(old, "job", "a", LONG, token=token)[0] == extend(new, "job", "a", LONG, token=token)[0] == 200

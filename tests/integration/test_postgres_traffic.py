@@ -5,7 +5,7 @@ import struct
 import pytest
 
 from harness.postgres import PgBouncer
-from harness.previous import BUILD_3, BUILD_4, RELEASE_0_2, RELEASE_0_3, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1, released
+from harness.previous import SAMPLE, released
 from harness.program import wait_for
 from harness.replicated import Endpoint
 from harness.rest_calls import campaign, extend, resign
@@ -149,7 +149,7 @@ def test_a_repeated_wait_starts_from_the_cache_and_ends_with_a_read(clock, prima
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("release", [BUILD_3, BUILD_4, RELEASE_0_2, RELEASE_0_3, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("release", SAMPLE)
 def test_renewals_alternate_between_releases(clock, primary, on, prefix, release):  # noqa: F811
     old, new, reader = (on(primary.url()) for _ in range(3))
     old.program = released("election-agent", release)
@@ -160,7 +160,6 @@ def test_renewals_alternate_between_releases(clock, primary, on, prefix, release
         assert all(listed(agent) == [("a", METADATA)] for agent in agents)
         renewed = clock.monotonic()
         assert extend(renewer, "job", "a", TERM, token=token)[0] == 200
-        assert renewer is new or release in (RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1) or "renews" not in stored(primary, prefix)  # earlier releases drop it
     assert "renews" in stored(primary, prefix)
     new.kill()
     clock.wait_for(lambda: campaign(old, "job", "b", TERM)[1].get("elected"), "the successor", step=0.5)

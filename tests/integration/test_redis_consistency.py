@@ -6,7 +6,6 @@ import pytest
 from harness.agent import wait_for
 from harness.electctl import Electctl
 from harness.events import Events
-from harness.previous import previous_agent
 from harness.replicated import Endpoint
 from test_redis import all_count, campaign, extend, make_cluster, on, resign, says, servers  # noqa: F401
 from test_redis_hosted import elect, managed, renews  # noqa: F401
@@ -36,16 +35,6 @@ def test_the_library_and_the_agent_agree_on_layout_kind(agents, servers, mode, c
     code, out, err = Electctl().run("run", "--redis", node.url, "--redis-mode", mode, "--redis-layout", "kind",
                                     "--candidate", "bob", "job", "--", "curl", "-s", f"{agent.url}/election/job", **clock.environment())
     assert code == 0 and '"leader":"bob"' in out, (out, err)
-
-
-@pytest.mark.thorough
-def test_an_older_version_with_another_layout_cannot_win_in_a_cluster(agents, servers, clock):  # noqa: F811
-    nodes = make_cluster(servers, 3)
-    old = agents("old", **on(nodes[:1], REDIS_MODE="cluster", REDIS_KEY_LAYOUT="flat"))
-    old.program = previous_agent()
-    elect(agents(**on(nodes[:1], REDIS_MODE="cluster", REDIS_KEY_LAYOUT="kind")).start(), "alice")
-    elect(old.start(), "bob", election="unused")
-    assert campaign(old, "job", "bob")[0] == 412
 
 
 def test_metadata_of_a_failed_claim_with_the_leaders_token_is_ignored(agents, servers):  # noqa: F811
@@ -78,10 +67,10 @@ def test_the_next_fault_is_safe_when_no_election_is_thin(agents, servers):  # no
     all_count(agent, nodes)
     nodes[0].pause()
     token = elect(agent, "alice")
-    wait_for(lambda: agent.metric("election_agent_thin_elections") == 1, "the stalled node to be reported")
+    wait_for(lambda: agent.metric("election_agent_under_replicated_leases") == 1, "the stalled node to be reported")
     assert agent.metric("election_agent_store_node_state", state="up") == 3
     nodes[0].go_on()
-    wait_for(lambda: agent.metric("election_agent_thin_elections") == 0, "the lease on every node")
+    wait_for(lambda: agent.metric("election_agent_under_replicated_leases") == 0, "the lease on every node")
     assert nodes[0].call("GET", "ela/tenure/default/job").startswith(token)
     nodes[1].kill()
     renews(agent, "alice", token)

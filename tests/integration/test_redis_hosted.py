@@ -8,7 +8,7 @@ import pytest
 from harness.agent import wait_for
 from harness.electctl import Electctl
 from harness.events import Events
-from harness.previous import previous_agent
+from harness.previous import released
 from harness.replicated import FAST_SYNC, Endpoint, Sentinel, sentinel_url, synchronize
 from harness.rest_calls import campaign, extend, resign, says
 from harness.clock import advance_until, environment
@@ -228,7 +228,7 @@ def test_doctor_reports_a_server_that_awaits_readmission(agents, servers):  # no
 def test_the_previous_version_works_beside_this_one(agents, servers, count, clock):  # noqa: F811
     nodes = servers(count)
     old = agents("old", **on(nodes))
-    old.program = previous_agent()
+    old.program = released("election-agent")
     alice = elect(old.start(), "alice")
     new = agents("new", **on(nodes)).start()
     assert campaign(new, "job", "bob")[1]["leader"] == "alice"

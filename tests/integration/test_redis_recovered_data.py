@@ -254,7 +254,6 @@ def test_a_leader_keeps_its_lease_while_100000_checkpoints_are_copied(agents, se
     ("checkpoint", "7 1 old", {"damaged": "1"}, "7 1 old"),
     ("fence", None, "900", "1"),
     ("fence", "800", "900", "800"),
-    ("fence", None, str(2**53), str(2**53)),
     ("meta", None, {"options": "5 0 0 1", "n": "1", "e0": "a"}, {"options": "5 0 0 1", "n": "1", "e0": "a"}),
     ("meta", {"options": "6 0 0 2"}, {"options": "5 0 0 1"}, {"options": "5 0 0 1"}),
     ("meta", {"options": "4 0 0 0"}, {"options": "5 0 0 1"}, {"options": "4 0 0 0"}),

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from harness.electctl import Electctl
-from harness.previous import RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1, released
+from harness.previous import SAMPLE, released
 from harness.redis_setup import is_in_quorum, lead_everywhere, on, servers  # noqa: F401
 from harness.rest_calls import campaign, extend, resign, says
 from harness.transcript import Shell, installed_environment, sections
@@ -113,7 +113,7 @@ def test_no_candidate_can_take_the_name_of_a_disputed_lease(agent, nodes):
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("release", [RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("release", SAMPLE)
 def test_an_earlier_release_obeys_a_disputed_lease(clock, agents, agent, nodes, release):
     dispute(clock, agent, nodes, "job")
     agent.stop()

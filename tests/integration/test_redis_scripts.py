@@ -7,7 +7,6 @@ import pathlib
 
 import pytest
 
-from harness.previous import BUILD_1, extract_release
 from harness.program import stopwatch
 from harness.redis import Server
 
@@ -174,21 +173,6 @@ class Node:
     def bare(self, who="A", px=3000):
         self.call("SET", "p/e", who, "PX", px)
         return self
-
-
-class FirstNode(Node):
-    """The scripts of the first release, with the arguments that it passes."""
-
-    def __init__(self, client, scripts):
-        super().__init__(client, 0)
-        self.scripts = scripts
-
-    def repair(self, who, token, by, force=0, nonce=0, px=5000):
-        seen = (f"run repl {nonce} 0", f"run repl {nonce} 1") if nonce else ("", "")
-        return self.script("repair", self.KEYS, MARKER, who, token, by, force, *seen, px)
-
-    def undo(self, who, *tried, nonce=0):
-        return self.script("undo", self.KEYS, MARKER, who, *[word for claim in tried for word in claim])
 
 
 @pytest.fixture(params=[0, 1], ids=["before-7.0", "7.0"])
@@ -1078,69 +1062,7 @@ def test_who_begins_to_lead_is_told_the_options(node):
     assert node.call("HGET", "p/meta/default/e", "options") == "200 1 2 3"
 
 
-# --- agents of different versions on the same keys ---
-
-@pytest.fixture(scope="module")
-def first_scripts(tmp_path_factory):
-    directory, path = tmp_path_factory.mktemp("first"), "src/store/redis/scripts"
-    extract_release(BUILD_1, directory, path)
-    return load_scripts(directory / path)
-
-
-@pytest.fixture(params=["the first reads", "today's reads"])
-def pair(server, first_scripts, request):
-    """Who writes, and who takes what was written: one of them has the first scripts."""
-    client = server.client()
-    today, first = Node(client, 0), FirstNode(client, first_scripts)
-    yield (today, first) if request.param == "the first reads" else (first, today)
-    client.close()
-
-
-def test_a_claim_of_one_version_is_extended_read_and_resigned_by_the_other(pair):
-    writer, reader = pair
-    writer.lead(token=100, by=owner(1))
-    assert reader.read()[:3] == ["name", "A", "100"]
-    assert reader.look("A", owner(2))[:4] == ["ok", "100", owner(2), "100"]
-    assert writer.look("A", owner(3))[:4] == ["ok", "100", owner(3), "100"]
-    assert reader.resign("A", 100, owner(3), force=1) == ["ok", "100"]
-    assert writer.repair("A", 100, owner(3), force=1)[0] == "low"
-
-
-def test_a_claim_of_one_version_is_replaced_repaired_and_undone_by_the_other(pair):
-    writer, reader = pair
-    writer.lead(token=100, by=owner(1))
-    assert reader.claim("A", 110, owner(2), (100, owner(1))) == ["ok"]
-    assert writer.repair("A", 120, owner(3), force=1) == ["ok"]
-    reader.marker(RECOVERING)  # only a recovery removes another agent's grant
-    assert reader.undo("A", (120, owner(3)), nonce=77) == ["ok"]
-    reader.marker(MARKER)
-    assert reader.lease() is None
-    writer.lead(token=130, by=owner(4))
-    reader.marker(RECOVERING)
-    assert reader.undo("A", (130, owner(4)), nonce=77) == ["ok"]
-    assert reader.lease() is None
-
-
-def test_a_handover_of_one_version_is_put_back_by_the_other(pair):
-    writer, reader = pair
-    writer.lead("A", token=100, by=owner(1), px=60000)
-    assert writer.handover("B", 200, owner(2), "A") == ["ok", "A", "100"]
-    assert reader.look("B", owner(1))[:3] == ["ok", "200", owner(2)]
-    assert reader.handover("C", 300, owner(3), "B") == ["ok", "B", "200"]
-    assert writer.restore("C", 300, owner(3)) == ["ok"]
-    assert (reader.lease(), reader.tenure().split("\n")[0]) == ("B", f"200 {owner(2)} B")
-
-
-def test_a_nodes_facts_are_shared_by_both_versions(pair):
-    writer, reader = pair
-    writer.call("DEL", "p/info/node")
-    assert writer.node("mark", "", RECOVERING, 10, 20, 30)[0] == "ok"
-    assert reader.node("read")[:5] == ["ok", RECOVERING, "10", "20", "30"]
-    assert reader.repair("A", 100, owner(1), force=1, nonce=77) == ["ok"]
-    assert writer.look("A", owner(1))[0] == "ok"
-    assert reader.node("mark", RECOVERING, MARKER, 0, 0, 0)[:2] == ["ok", MARKER]
-    assert writer.node("raise", MARKER, 40, 50)[:5] == ["ok", MARKER, "10", "40", "50"]
-
+# --- the node key ---
 
 def test_a_changed_eviction_counter_blocks_grants_until_a_new_recovery(node):
     def evicted(*words):

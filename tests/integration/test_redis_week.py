@@ -57,7 +57,7 @@ def test_who_extends_in_time_leads_over_one_server_after_the_other(agents, serve
         up = [f'node="127.0.0.1:{node.port}",state="up"}} 1' for node in nodes]
         metrics = agent.http("GET", "/metrics")[2]
         return agent.ready() and all(line in metrics for line in up) and agent.metric("election_agent_store_wait_seconds") == 0 and \
-            agent.metric("election_agent_thin_elections") == 0
+            agent.metric("election_agent_under_replicated_leases") == 0
 
     for fault in ("restart", "hang", "restart", "replica"):
         node = nodes.pop(0)

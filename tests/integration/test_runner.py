@@ -48,7 +48,7 @@ WITHOUT_BUILDS = """
 import test
 test.build = lambda *_: True
 test.c_tests = lambda *_: {}
-test.build_earlier_releases = test.lint = lambda *_: test.Counts()
+test.build_previous_release = test.lint = lambda *_: test.Counts()
 test.library_tests.SUITES = [test.Counts]
 """
 ONLY_PASSES = "test.test_build = test.run_pytest = lambda *_, **__: test.Counts(1)\n"
@@ -151,16 +151,16 @@ def test_library(language): pass
 @pytest.mark.parametrize("language", ["go"])
 def test_thorough(language): pass
 @pytest.mark.thorough
-@pytest.mark.parametrize("release", [previous.BUILD_4, previous.RELEASE_0_2, [*previous.PROGRAMS][-1]], ids=["oldest", "other", "newest"])
+@pytest.mark.parametrize("release", [previous.PREVIOUS, None], ids=["previous", "other"])
 def test_release(release): pass
 """
 
 
-def test_the_sample_has_porcupine_two_releases_and_the_languages_that_a_new_root_lacks(tmp_path: pathlib.Path) -> None:
+def test_the_sample_has_porcupine_the_previous_release_and_the_languages_that_a_new_root_lacks(tmp_path: pathlib.Path) -> None:
     files = {"tests/test_a.py": SAMPLED, "tests/chaos/test_linearizability.py": "def test_porcupine(): pass\n", "tests/chaos/test_b.py": "def test_chaos(): pass\n"}
     output = run_main(tmp_path, "--sample", files, f"test.JOBS_MAX = 1\ntest.os.environ['PYTHONPATH'] = {str(TESTS / 'integration')!r}\n")
     ran = [name for file in tmp_path.glob("build*/*.xml") for name in re.findall(r' name="test_(.*?)"', file.read_text())]
-    assert sorted(ran) == ["library[go]", "library[java]", "porcupine", "release[newest]", "release[oldest]"]
+    assert sorted(ran) == ["library[go]", "library[java]", "porcupine", "release[previous]"]
     assert set(re.findall(r"^(.*): \d+ passed", output, re.M)) == {"release, parallel", "release, chaos", "asan, C tests", "libraries", "lint"}
 
 

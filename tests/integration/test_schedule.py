@@ -14,7 +14,6 @@ import pytest
 from harness.agent import free_port
 from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl, advance_until_exit
 from harness.postgres import Postgres
-from harness.previous import BUILD_4, released
 from harness.program import BUILD, SEED, Program, wait_for
 from harness.redis_setup import all_count, servers  # noqa: F401
 from harness.run import ATTEMPTS_USED, HELD, TIMED_OUT, address, run_once
@@ -419,51 +418,3 @@ def test_text_from_a_record_is_escaped(agent):
         assert "\x1b" not in output and output.count("\\x1b[2J\\nx") == 2, output
 
 
-# --- earlier releases ---
-
-
-@pytest.mark.thorough
-@both_ways
-def test_record_is_shared_with_the_previous_release(store):  # noqa: F811
-    def old(*words):
-        done = subprocess.run([released("electctl"), *address(store), *words], capture_output=True, text=True, timeout=120)
-        return done.returncode, done.stdout + done.stderr
-
-    daily = ("--once-per=1d", "--", "echo", "ran")
-    assert run_once(store, "a", "--once-per=1d", "--", "false")[0] == 1
-    assert "last success" not in old("elect", "info", "a")[1]
-    assert old("run", "a", *daily) == (0, "ran\n")  # replaces the whole record
-    assert run_once(store, "a", *daily) == run_once(store, "a", NOON, "--", "false") == (0, "")
-    assert state(store, "a") == "ok"
-
-    assert run_once(store, "b", NOON, "--", "true") == (0, "")
-    assert old("run", "b", *daily) == (0, "")
-    assert json.loads(old("elect", "info", "b", "-o", "json")[1])["last_success"]["host"] == socket.gethostname()
-
-
-@pytest.mark.thorough
-def test_late_starts_beside_build_4(run_at, agent, clock):
-    program = released("electctl", BUILD_4)
-
-    def old(at, *words):
-        clock.step_wall(at.replace(tzinfo=datetime.timezone.utc).timestamp() - clock.time())
-        env = {**os.environ, **clock.environment(), "TZ": "UTC0"}
-        return subprocess.run([program, "run", *address(agent), "job", *words], capture_output=True, timeout=120, env=env).returncode
-
-    def runs(start, at):
-        before = read("work")
-        start(at, NIGHTLY, "--attempts=2", *WORK)
-        return read("work") != before
-
-    # Punctual starts share each run.
-    assert runs(old, january(5, 2)) and not runs(run_at, january(5, 2, 1))
-    assert runs(run_at, january(6, 2)) and not runs(old, january(6, 2, 1))
-    # The old build counts a late start as the next run, but an upgraded host still runs that one.
-    assert runs(old, january(6, 15)) and not runs(run_at, january(6, 16))
-    assert not runs(old, january(7, 2)) and runs(run_at, january(7, 2, 1))
-    # The same holds after an upgraded host has made up for a missed run.
-    assert runs(run_at, january(8, 15))
-    assert not runs(old, january(9, 2)) and runs(run_at, january(9, 2, 1))
-    # The old build retries a run whose command was missing on an upgraded host.
-    assert run_at(january(10, 2), NIGHTLY, "--", "no-such-program")[0] == 127
-    assert runs(old, january(10, 2, 1)) and state(agent) == "ok"

@@ -10,7 +10,7 @@ from harness.agent import BUILD, Agent, wait_for
 from harness.electctl import Electctl
 from harness.holders import Obedient
 from harness.pairs import LONG, elapse, eventually, now, on_redis, pair, postgres_for, quick_on_one_agent  # noqa: F401
-from harness.previous import RELEASE_0_2, ROOT, released
+from harness.previous import ROOT, released
 from harness.program import Program
 from harness.rest_calls import campaign, extend, leader_of, resign
 from test_exec import environment
@@ -139,7 +139,7 @@ def test_a_drain_outlasts_the_shutdown_of_the_leaders_agent(pair: tuple[Agent, A
 def test_a_released_agent_waits_for_the_drain_too(agents, redis, clock):
     here = agents("new", **on_redis([redis.url])).start()
     there = agents("old", **on_redis([redis.url]))
-    there.program = released("election-agent", RELEASE_0_2)
+    there.program = released("election-agent")
     there.start()
     token, command = begin_step_down(there, here, term=15000, drain="40s")
     sibling, other = start_waiting(here, SIBLING), start_waiting(there, OTHER, priority=5)

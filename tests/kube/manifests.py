@@ -307,14 +307,9 @@ def leadership_check():
     return re.search(r"## Checking leadership.*?```sh\n(.*?)```", (DEPLOY.parent / "docs/guides/sidecar.md").read_text(), re.S)[1]
 
 
-def write_kustomization(directory, routing=False, released=False):
-    """Lays out the guide's sidecar example beside a copy of deploy/, and returns the directory for `kubectl kustomize`.
-
-    With `released`, the example is that of build 4, which uses the deprecated component.
-    """
+def write_kustomization(directory, routing=False):
+    """Lays out the guide's sidecar example beside a copy of deploy/, and returns the directory for `kubectl kustomize`."""
     files = guide_files()
-    if released:
-        files.update({path.name: path.read_text() for path in (pathlib.Path(__file__).parent / "released_guide").iterdir()})
     shutil.copytree(DEPLOY / "kustomize", directory / "deploy/kustomize")
     if routing:
         files["kustomization.yaml"] = files["kustomization.yaml"].replace("resources:\n", "resources:\n  - leader-service.yaml\n")

@@ -8,7 +8,7 @@ import yaml
 
 import apiserver
 from harness.agent import SLOW
-from harness.previous import RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1, released_file
+from harness.previous import SAMPLE, released_file
 from harness.servers import program
 from harness.version import VERSION
 from manifests import CHART, chart
@@ -86,16 +86,7 @@ def test_an_existing_service_account_and_a_cpu_target(render):
         {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 80}}}]
 
 
-@pytest.mark.parametrize("former, usual", [
-    ({"replicas": 0, "extraVolumes": USUAL["volumes"], "extraVolumeMounts": USUAL["volumeMounts"]},
-     {"replicaCount": 0, "volumes": USUAL["volumes"], "volumeMounts": USUAL["volumeMounts"]}),
-    *(({table: {"enable": value}}, {table: {"enabled": value}}) for table, value in (
-        ("kube", False), ("networkPolicy", False), ("podDisruptionBudget", False), ("serviceMonitor", True), ("autoscaling", True)))])
-def test_released_names_have_the_effect_of_the_usual_ones(render, former, usual):
-    assert render(former) == render(usual) != render({})
-
-
-@pytest.mark.parametrize("release", [RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, RELEASE_0_8, RELEASE_0_9, RELEASE_0_9_1, RELEASE_1_0, RELEASE_1_0_1])
+@pytest.mark.parametrize("release", SAMPLE)
 def test_a_copy_of_the_released_values_has_the_effect_of_the_defaults(render, release):
     assert render(released_file(release, "deploy/helm/election-agent/values.yaml")) == render({})
 

@@ -3,7 +3,7 @@ import pytest
 
 from clientgo import LeaderElector
 from elector import Subscriber, leading, wait_for
-from harness.previous import RELEASE_0_2, released
+from harness.previous import PREVIOUS, released
 from lease_agents import agents  # noqa: F401
 from test_elector import holder
 from test_redis import campaign, extend, resign
@@ -56,7 +56,7 @@ def test_a_sidecar_keeps_a_cleared_lease(agents, electors, kube, client_go, cloc
     subscriber.close()
 
 
-@pytest.mark.parametrize("version", [None, pytest.param(RELEASE_0_2, marks=pytest.mark.thorough)])
+@pytest.mark.parametrize("version", [None, pytest.param(PREVIOUS, marks=pytest.mark.thorough)])
 def test_a_resigned_lease_is_not_restored(agents, kube, client_go, version):  # noqa: F811
     agent, other = agents(kube).start(), agents(kube)
     if version:

@@ -10,7 +10,7 @@ from elector import one_leads, wait_for
 from harness.agent import SLOW
 from harness.version import VERSION
 from manifests import DEPLOY, guide_objects, leadership_check, write_kustomization
-from test_manifests import SETS, known_variables, of_kind, rules
+from test_manifests import known_variables, of_kind
 
 needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 
@@ -29,8 +29,7 @@ def pod_of(deployment):
     return deployment["spec"]["template"]["spec"]
 
 
-@pytest.mark.parametrize("path", ["examples/elector-sidecar.yaml", "kustomize/components/elector/sidecar.yaml",
-                                  "kustomize/components/elector-sidecar/sidecar.yaml"])
+@pytest.mark.parametrize("path", ["examples/elector-sidecar.yaml", "kustomize/components/elector-sidecar/sidecar.yaml"])
 def test_the_sidecar_leaves_8080_and_9090_to_the_application(path):
     (deployment,) = of_kind(yaml.safe_load_all((DEPLOY / path).read_text()), "Deployment")
     (sidecar,) = pod_of(deployment)["initContainers"]
@@ -149,29 +148,10 @@ def test_a_name_prefix_reaches_every_reference(tmp_path, kind):
 @needs_kubectl
 @pytest.mark.parametrize("tag", [None, "0.1.0"])
 def test_an_overlay_that_renames_the_images_keeps_a_tag_that_it_sets(tmp_path, tag):
-    write_kustomization(tmp_path, released=True)
+    write_kustomization(tmp_path)
     images = [{"name": name, "newName": f"mirror.example/{name}", **({"newTag": tag} if tag else {})}
               for name in ("election-agent", "registry.example/elector")]
     (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump({"resources": ["app", "deploy/kustomize/overlays/leases"], "images": images}))
     pods = [pod_of(deployment) for deployment in of_kind(kustomize(tmp_path), "Deployment")]
     used = {container["image"] for pod in pods for container in pod["containers"] + pod.get("initContainers", [])}
     assert {f"{image['newName']}:{tag or VERSION}" for image in images} <= used
-
-
-@pytest.mark.thorough
-@needs_kubectl
-def test_manifests_that_use_the_released_component_keep_working(tmp_path):
-    write_kustomization(tmp_path, routing=True, released=True)
-    (tmp_path / "kustomization.yaml").write_text("{namePrefix: blue-, namespace: shop, resources: [app]}")
-    objects = kustomize(tmp_path)
-    (deployment,), (secret,) = of_kind(objects, "Deployment"), of_kind(objects, "Secret")
-    spec = pod_of(deployment)
-    assert deployment["spec"]["template"]["metadata"]["annotations"] == {
-        "election-agent/election": "blue-my-app", "election-agent/service": "blue-my-app-leader", "election-agent/strategy": "renew"}
-    assert spec["initContainers"][0]["image"] == f"registry.example/elector:{VERSION}" and "serviceAccountName" not in spec
-    assert {variable["name"] for variable in spec["containers"][0]["env"]} == {"ELECTOR_GET_URL", "ELECTOR_SSE_URL", "ELECTOR_LEADER_URL"}
-    assert spec["volumes"][0]["secret"]["secretName"] == secret["metadata"]["name"]
-    assert secret["metadata"]["annotations"] == {"kubernetes.io/service-account.name": "blue-elector"}
-    assert [binding["subjects"][0]["name"] for binding in of_kind(objects, "RoleBinding")] == ["blue-elector"] * 2
-    assert rules([o for o in objects if o["metadata"]["name"] == "blue-elector"]) == rules(SETS["sidecar"]())
-    assert resource_names(objects) == [["blue-my-app-leader"]]

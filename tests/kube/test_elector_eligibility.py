@@ -3,7 +3,7 @@ import pytest
 
 from elector import Subscriber, leading, pod, wait_for
 from harness.agent import free_port
-from harness.previous import BUILD_3, released
+from harness.previous import PREVIOUS, released
 from test_elector import holder, lease
 
 USER = "system:serviceaccount:default:my-app"
@@ -60,7 +60,7 @@ def test_a_follower_that_failed_after_its_start_does_not_take_over(kube, sidecar
     assert lease(kube) is None
 
 
-@pytest.mark.parametrize("strategy, release", [("owner", None), ("renew", None), pytest.param("owner", BUILD_3, marks=pytest.mark.thorough)])
+@pytest.mark.parametrize("strategy, release", [("owner", None), ("renew", None), pytest.param("owner", PREVIOUS, marks=pytest.mark.thorough)])
 def test_a_leader_in_a_crash_loop_steps_down_and_campaigns_again_after_recovery(kube, sidecar, clock, strategy, release):
     successor = {"program": released("elector", release)} if release else {}
     first = sidecar("first", {"app": None}, strategy=strategy)

@@ -55,7 +55,7 @@ def responses_in_each_state(kube_servers, electors, program):
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("release", SAMPLE[-1:])
+@pytest.mark.parametrize("release", SAMPLE)
 def test_the_sidecar_keeps_its_endpoints_and_metrics(kube_servers, electors, release):
     old = responses_in_each_state(kube_servers, electors, released("elector", release))
     assert {("leader", "/leader", 200), ("follower", "/leader", 503), ("partitioned", "/", 503)} <= {

@@ -2,7 +2,7 @@
 import pytest
 
 from elector import leading, pod, wait_for
-from manifests import DEPLOY, guide_objects, load_all
+from manifests import guide_objects
 from test_elector import lease
 from test_elector_eligibility import LEASES, PODS, set_state
 from test_manifests import SETS, of_kind
@@ -10,7 +10,6 @@ from test_manifests import SETS, of_kind
 ROLES = {
     "guide": lambda: guide_objects("my-app.yaml"),
     "example": SETS["sidecar"],
-    "component": lambda: load_all((DEPLOY / "kustomize/components/elector/rbac.yaml").read_text()),
 }
 DENIED = "this pod cannot take over the lease"
 STALLED = "the leader's pod cannot start"

@@ -4,7 +4,7 @@ import signal
 import pytest
 
 from harness.faulty_proxy import FaultyProxy
-from harness.previous import RELEASE_0_2, released
+from harness.previous import PREVIOUS, released
 from harness.rest_calls import campaign, extend
 from harness.run import Run
 from lease_agents import agents  # noqa: F401
@@ -12,7 +12,7 @@ from lease_agents import agents  # noqa: F401
 COMPLETED = "election_agent_request_duration_seconds_count"
 
 
-@pytest.mark.parametrize("release", [None, pytest.param(RELEASE_0_2, marks=pytest.mark.thorough)])
+@pytest.mark.parametrize("release", [None, pytest.param(PREVIOUS, marks=pytest.mark.thorough)])
 def test_a_withdrawal_does_not_end_the_lease_of_a_process_with_the_same_name(agents, kube, release):  # noqa: F811
     kube.put({"kind": "Lease", "metadata": {"name": "job"}, "spec": {}})  # as from a manifest
     agent = agents(kube)

@@ -11,7 +11,7 @@ import tempfile
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
 
-from harness.previous import ROOT, SAMPLE, released  # noqa: E402
+from harness.previous import PREVIOUS, ROOT, released  # noqa: E402
 from harness.program import BUILD  # noqa: E402
 from soak_checks import report  # noqa: E402
 from soak_deployments import PostgresDeployment, RedisDeployment, Release  # noqa: E402
@@ -25,7 +25,7 @@ def current_release() -> Release:
 
 
 def previous_release() -> Release:
-    agent, electctl = (released(program, SAMPLE[-1]) for program in ("election-agent", "electctl"))
+    agent, electctl = (released(program, PREVIOUS) for program in ("election-agent", "electctl"))
     return Release(agent, electctl, agent.parents[1])
 
 

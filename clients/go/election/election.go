@@ -40,7 +40,7 @@ var (
 	ErrUnavailable = errors.New("election: agent unavailable")
 	// ErrNoLeader is returned by [Election.Leader] if the election is vacant.
 	ErrNoLeader = errors.New("election: no leader")
-	// ErrRunning means that an earlier call of Run, Start or Supervise has not finished.
+	// ErrRunning means that an earlier call of Run or Supervise has not finished.
 	ErrRunning = errors.New("election: already running")
 	// ErrCloseTimeout means that the work has not returned yet. Its lease is still renewed.
 	ErrCloseTimeout = errors.New("election: work did not stop in time")
@@ -113,7 +113,9 @@ func (e *Election) Supervise(work Work, onStop func()) error {
 		return err
 	}
 	go func() {
-		e.reportEnd(e.finish(c, func() error { return c.supervise(ctx, work, onStop) }))
+		if err := e.finish(c, func() error { return c.supervise(ctx, work, onStop) }); err != nil {
+			e.opts.Logger.Error("election stopped", "error", err)
+		}
 	}()
 	return nil
 }
@@ -133,28 +135,6 @@ func (e *Election) Run(ctx context.Context, work Work) error {
 		return err
 	}
 	return ctx.Err()
-}
-
-// Start calls [Election.Run] in a new goroutine and sends the result on the returned channel,
-// which the caller may ignore. An end that Close did not cause is also logged. If work is nil, the
-// election only holds the lease, for use with [Election.IfLeader].
-//
-// Deprecated: The election ends with the first failure of the work. Use [Election.Supervise].
-func (e *Election) Start(work Work) <-chan error {
-	if work == nil {
-		work = idle
-	}
-	result := make(chan error, 1)
-	ctx, c, err := e.begin(context.Background())
-	go func() {
-		defer close(result)
-		if err == nil {
-			err = e.finish(c, func() error { return c.run(ctx, work) })
-		}
-		e.reportEnd(err)
-		result <- err
-	}()
-	return result
 }
 
 func idle(ctx context.Context, _ *Lease) error {
@@ -198,14 +178,6 @@ func (e *Election) finish(c *candidate, loop func() error) error {
 		e.health.recordError(err)
 	}
 	return err
-}
-
-func (e *Election) reportEnd(err error) {
-	if err != nil {
-		e.opts.Logger.Error("election stopped", "error", err)
-	} else if e.closed.Err() == nil {
-		e.opts.Logger.Warn("election stopped because the work returned; use supervise to keep the lease")
-	}
 }
 
 func (e *Election) current() *candidate {

@@ -56,16 +56,15 @@ func TestRunReturnsTheContextError(t *testing.T) {
 	}
 }
 
-func TestStartIsExclusiveAndCloseIsFinal(t *testing.T) {
+func TestSuperviseIsExclusiveAndCloseIsFinal(t *testing.T) {
 	e := connect(t)
-	result := e.Start(nil)
-	for !e.IsLeader() {
-		time.Sleep(10 * time.Millisecond)
+	if err := e.Supervise(nil, nil); err != nil {
+		t.Fatal(err)
 	}
-	if err := <-e.Start(nil); !errors.Is(err, ErrRunning) {
-		t.Errorf("second Start() = %v, want ErrRunning", err)
+	if err := e.Supervise(nil, nil); !errors.Is(err, ErrRunning) {
+		t.Errorf("second Supervise() = %v, want ErrRunning", err)
 	}
-	if err := errors.Join(e.Close(), <-result, <-e.Start(nil)); err != nil {
+	if err := errors.Join(e.Close(), e.Run(context.Background(), idle)); err != nil {
 		t.Error(err)
 	}
 }

@@ -126,9 +126,6 @@ var errorPaths = map[string]func(errorCase){
 	"Run": func(c errorCase) {
 		c.expectSame(c.election().Run(context.Background(), c.work))
 	},
-	"Start": func(c errorCase) {
-		c.expectSame(<-c.election().Start(c.work))
-	},
 	"Supervise": func(c errorCase) {
 		e := c.election()
 		_ = e.Supervise(c.work, nil)

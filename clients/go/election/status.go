@@ -7,7 +7,7 @@ import (
 
 // Status describes an election in this process.
 type Status struct {
-	// Running reports whether Run, Start or Supervise is active.
+	// Running reports whether Run or Supervise is active.
 	Running bool
 	// Leading reports whether this process holds a valid lease.
 	Leading bool

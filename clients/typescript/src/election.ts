@@ -13,7 +13,7 @@ import { onAbort, sleep } from './timing.js'
 
 /** The state of an election in this process. */
 export interface Status {
-  /** Whether `run`, `start` or `supervise` is active. */
+  /** Whether `run` or `supervise` is active. */
   running: boolean
   /** Whether this process holds a valid lease. */
   leading: boolean
@@ -65,7 +65,9 @@ export class Election {
    */
   supervise(work?: Work<unknown>, onStop?: () => unknown): void {
     const done = this.#begin((candidate) => candidate.supervise(work, onStop))
-    done.catch((error) => this.#stopped(error))
+    done.catch((error: unknown) => {
+      this.#config.log('error', 'election stopped', { error: messageOf(error) }, error)
+    })
   }
 
   /**
@@ -80,24 +82,6 @@ export class Election {
    */
   async run<T>(work: Work<T>, { signal }: { signal?: AbortSignal } = {}): Promise<T | undefined> {
     return (await this.#begin((candidate) => candidate.run(work), signal))?.value
-  }
-
-  /**
-   * Calls {@link run} in the background, so the election ends when the work settles by itself.
-   * Without `work`, the election only holds the lease. A failure is logged, and rejects `done`,
-   * which may be ignored.
-   *
-   * @deprecated The election ends with the first failure of the work. Use {@link supervise}.
-   */
-  start(work: Work<unknown> = (lease) => lease.canceled()): { done: Promise<unknown> } {
-    const message = 'election stopped because the work returned; use supervise to keep the lease'
-    const done = (async () => {
-      const result = await this.#begin((candidate) => candidate.run(work))
-      if (result) this.#config.log('warn', message)
-      return result?.value
-    })()
-    done.catch((error) => this.#stopped(error))
-    return { done }
   }
 
   /**
@@ -184,9 +168,5 @@ export class Election {
         finished.abort()
         candidate.session.decided.abort()
       })
-  }
-
-  #stopped(error: unknown): void {
-    this.#config.log('error', 'election stopped', { error: messageOf(error) }, error)
   }
 }

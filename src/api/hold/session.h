@@ -57,10 +57,7 @@ enum session_ending {
     ENDING_MOVED,  /* The client has resumed its lease on a newer stream, so the lease is not released. */
 };
 
-/*
- * The `code` and `reason` fields of the events `drain` and `lost`. Do not reword the reason of SHUTDOWN:
- * older clients, which do not know `code`, compare that text.
- */
+/* The `code` and `reason` fields of the events `drain` and `lost`. */
 #define HOLD_CODES(CODE)                                            \
     CODE(PREEMPTED, "a preferred candidate is waiting")             \
     CODE(HANDOVER, "a handover was requested")                      \

@@ -10,7 +10,6 @@
 
 #include "api/call/readiness.h"
 
-/* Older versions of electctl match "stands by". */
 #define CONTROL_STANDBY_MESSAGE                                             \
     "agent in standby: no lease is granted or renewed while it stands by; " \
     "if no other site is active, run electctl control set-status active"

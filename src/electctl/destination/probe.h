@@ -6,7 +6,7 @@
 enum probe_depth {
     PROBE_STATUS,
     /*
-     * Then reads the election or kind that the command names, because the first release and some proxies do not
+     * Then reads the election or kind that the command names, because some proxies do not
      * serve /status. That comes second, because it counts against rate limits and needs a role for its subject.
      */
     PROBE_STATUS_AND_SUBJECT,

@@ -12,8 +12,7 @@
 static enum err check_start(struct ctl_job *job, int64_t idle_ms, bool has_expired)
 {
     if (job->record.requested.us == 0) {
-        return jobs_fail(job, EA_CANCELLED,
-                         "the request was removed; electctl jobs forget and releases before 0.4.0 do that");
+        return jobs_fail(job, EA_CANCELLED, "the request was removed, for example by electctl jobs forget");
     }
     if (job_is_paused(&job->record, clock_wall(&clock_system))) {
         return jobs_fail(job, EA_CANCELLED,

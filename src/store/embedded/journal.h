@@ -10,7 +10,7 @@
  *
  * OPTIONS is the output of election_options_format(), or empty if they were deleted. LOCKED is the end of the
  * lock delay in microseconds since 1970, or 0. LEADER is the last leader. Names cannot contain tabs or
- * newlines. Metadata and checkpoints have lines of their own, which older agents skip:
+ * newlines. Metadata and checkpoints have lines of their own:
  *
  *   CHECKSUM KIND/ELECTION \t metadata|checkpoint \t STAMP TEXT \n
  *

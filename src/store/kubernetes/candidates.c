@@ -1,6 +1,6 @@
 /*
  * Reports this agent's waiting candidates to the other agents. One message per second carries all of them, which bounds the
- * writes to the API server. Earlier versions ignore the message.
+ * writes to the API server.
  *
  *   candidates SENDER \n KIND \t ELECTION \t NAME \t PRIORITY \n ...
  */

@@ -3,12 +3,8 @@
 #include "store/postgres/internal.h"
 
 /* clang-format off */
-/*
- * Serializes DDL, because concurrent CREATE ... IF NOT EXISTS statements can fail. Earlier releases take one of the
- * last two locks, which they name after their key prefix ($1).
- */
-#define LOCK(name) "pg_advisory_xact_lock(hashtext(" name "))"
-static const char lock_sql[] = "SELECT " LOCK(PG_DDL_LOCK) ", " LOCK("'$P_changes'") ", " LOCK("$1 || '_changes'") ";";
+/* Serializes DDL, because concurrent CREATE ... IF NOT EXISTS statements can fail. */
+static const char lock_sql[] = "SELECT pg_advisory_xact_lock(hashtext(" PG_DDL_LOCK "));";
 
 /*
  * Repeats the inspection's check under the lock. The invalid cast aborts the transaction without procedural code,
@@ -26,7 +22,7 @@ static const char is_new_sql[] =
 
 void pg_ddl_add(struct postgres *pg, enum pg_message message)
 {
-    pg_add(pg, lock_sql, str_of(pg->sql.prefix));
+    pg_add(pg, lock_sql, STR(""));
     if (message == PG_CREATE_TABLES) {
         pg_add(pg, no_conflict_sql, STR(""));
         pg_add(pg, pg->server.lacks_schema ? "CREATE SCHEMA IF NOT EXISTS " PG_OWN_SCHEMA ";" : "", STR(""));

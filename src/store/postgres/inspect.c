@@ -274,8 +274,6 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
     if (!choose_tables(sql, tables, row, has_explicit_path(connection, row), &chosen, failure)) {
         return false;
     }
-    server->uses_plain_channel =
-        !pg_sql_prefix_has_schema(sql) || libpq.ntuples(tables) == (chosen >= 0 ? 1 : 0);
     if (chosen < 0) {
         plan_tables(sql, tables, row, server);
         return true;

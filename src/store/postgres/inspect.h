@@ -41,11 +41,6 @@ struct pg_server {
     bool owns_tables;
     bool lacks_schema; /* PG_OWN_SCHEMA is selected and does not exist yet */
     bool may_create_schema;
-    /*
-     * True if the store also uses the NOTIFY channel without a schema. Earlier releases use only that channel,
-     * unless their key prefix has a schema. It is avoided if it would wake the processes of another store.
-     */
-    bool uses_plain_channel;
     /* a schema whose tables forbid creating new ones (see PG_CONFLICTING_TABLES), as an SQL identifier; or empty */
     char conflicting_schema[PG_SCHEMA_BYTES];
     /* if no schema has tables with this key prefix, that of another store in the database; or empty */

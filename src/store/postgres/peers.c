@@ -8,8 +8,7 @@
  *  PG_STANDBY_STATE_PREFIX NAME  the standby state of agents (store_sync_standby_state())
  *  store/id                    the store ID, which is inserted once and never overwritten
  *
- * Messages are stored as rows because NOTIFY does not pass through a pooler. Waiting candidates use the
- * prefix "alive/" so that earlier releases, which delete old rows with that prefix, clean them up too.
+ * Messages are stored as rows because NOTIFY does not pass through a pooler.
  */
 #include "base/map.h"
 #include "store/postgres/internal.h"

@@ -84,7 +84,6 @@ store_redis_lib = static_library(
     'topology/cluster.c',
     'topology/copy_stamp.c',
     'topology/identity_probe.c',
-    'topology/layout_guard.c',
     'topology/layout_probe.c',
     'topology/node_ids.c',
     'topology/primary_record.c',

@@ -108,8 +108,7 @@ static void report_counters(struct store *store, uint64_t *out)
     struct redis_store *self = CONTAINER_OF(store, struct redis_store, store);
     out[METRICS_ID_claim_retries] = atomic_load_explicit(&self->claims_low, memory_order_relaxed);
     out[METRICS_ID_undo_pending] = atomic_load_explicit(&self->undos, memory_order_relaxed);
-    out[METRICS_ID_under_replicated_old_name] =
-        atomic_load_explicit(&self->under_replicated, memory_order_relaxed);
+    out[METRICS_ID_under_replicated] = atomic_load_explicit(&self->under_replicated, memory_order_relaxed);
     out[METRICS_ID_polling_only] = atomic_load_explicit(&self->polls_only, memory_order_relaxed);
     out[METRICS_ID_store_wait] = health_recovery_left_s(self);
 }
@@ -392,7 +391,6 @@ static enum err open_store(struct store **out, const struct store_options *optio
         .publish_rejected = pubsub_check,
         .campaign_lost = redis_candidates_add,
         .group_updated = redis_candidates_flush,
-        .before_grant = layout_guard_write,
         .before_metadata = leader_metadata_announce,
         .after_metadata = leader_metadata_store,
         .renewed = redis_meta_refresh_ttl,

@@ -21,8 +21,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.concurrent.CancellationException;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -32,7 +30,6 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 
 /** Conformance adapter for Java. harness/sdk.py describes the protocol. */
-@SuppressWarnings("deprecation") // start must keep working
 public class Adapter {
   static final Map<String, String> args = new HashMap<>();
   static final Logger logger = Logger.getLogger("electionagent.client");
@@ -40,7 +37,7 @@ public class Adapter {
   static final List<Election> many = new ArrayList<>();
   static final AtomicInteger calls = new AtomicInteger();
   static final List<Election> created = new ArrayList<>();
-  static CompletableFuture<Void> result;
+  static Thread runner;
   static int ownThreads;
   static volatile boolean ending;
   static FileOutputStream journal;
@@ -156,11 +153,16 @@ public class Adapter {
     }
   }
 
-  static void ended(Void none, Throwable failure) {
-    if (failure == null || failure.getCause() instanceof CancellationException) {
+  static void runToEnd(Election built) {
+    try {
+      built.run(Adapter::work);
       emit("finished");
-    } else {
-      report(failure.getCause());
+    } catch (InterruptedException e) {
+      emit("finished");
+    } catch (java.util.concurrent.ExecutionException e) {
+      report(e.getCause());
+    } catch (RuntimeException e) {
+      report(e);
     }
   }
 
@@ -241,8 +243,9 @@ public class Adapter {
           case "idle" -> built.supervise();
           case "none" -> { }
           default -> {
-            result = built.start(Adapter::work);
-            result.thenAccept(none -> {}).whenComplete(Adapter::ended);
+            runner = new Thread(() -> runToEnd(built));
+            runner.setDaemon(true);
+            runner.start();
           }
         }
       }
@@ -252,7 +255,7 @@ public class Adapter {
                   .map(word -> URLDecoder.decode(word, StandardCharsets.UTF_8))
                   .toArray(String[]::new));
       case "reset" -> reset();
-      case "cancel" -> result.cancel(true);
+      case "cancel" -> runner.interrupt();
       case "close" -> {
         if (words.length > 1) {
           election.closeWithin(ms(words[1]));

@@ -288,7 +288,7 @@ func main() {
 				must(0, e.Supervise(work, onStop))
 			case "idle":
 				must(0, e.Supervise(nil, nil))
-			case "run":
+			case "run", "":
 				go func(e *election.Election) {
 					err := e.Run(canceler, work)
 					if errors.Is(err, context.Canceled) {
@@ -296,9 +296,6 @@ func main() {
 					}
 					report(err, "finished", fields{})
 				}(e)
-			case "":
-				result := e.Start(work) //nolint:staticcheck // deprecated, but must keep working
-				go func() { report(<-result, "finished", fields{}) }()
 			}
 		case "close":
 			if len(words) == 1 {

@@ -122,8 +122,7 @@ async function execute(command, ...values) {
     canceler = new AbortController()
     if (mode === 'supervise') election.supervise(work, cleanUp)
     else if (mode === 'idle') election.supervise()
-    else if (mode === 'run') election.run(work, { signal: canceler.signal }).then(() => emit('finished'), report)
-    else if (mode !== 'none') election.start(work).done.then(() => emit('finished'), report)
+    else if (mode !== 'none') election.run(work, { signal: canceler.signal }).then(() => emit('finished'), report)
   } else if (command === 'configure') {
     configure(values.map(decodeURIComponent))
   } else if (command === 'reset') {

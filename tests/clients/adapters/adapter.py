@@ -213,8 +213,13 @@ def resolve(value):
 def run():
     global result
 
-    async def start():
-        return await (election.run if mode == "run" else election.start)(async_work)
+    def run_on_thread():
+        try:
+            election.run(work)
+        except BaseException as error:
+            report(error)
+        else:
+            emit("finished")
 
     def ended(future):
         report(future.exception()) if not future.cancelled() and future.exception() else emit("finished")
@@ -224,9 +229,11 @@ def run():
         supervise(election, async_work if use_asyncio else work, paced(on_stop))
     elif mode == "idle":
         supervise(election)
-    elif mode != "none":
-        result = asyncio.run_coroutine_threadsafe(start(), loop) if use_asyncio else election.start(work)
+    elif mode != "none" and use_asyncio:
+        result = asyncio.run_coroutine_threadsafe(election.run(async_work), loop)
         result.add_done_callback(ended)
+    elif mode != "none":
+        threading.Thread(target=run_on_thread, name="election", daemon=True).start()
     return election
 
 

@@ -1,6 +1,7 @@
 import electionagent.client.Election;
 import java.time.Duration;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executors;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -27,10 +28,14 @@ final class Lifecycle {
     }
 
     var failure = new StackOverflowError();
-    var failed = election.start(lease -> {
-      throw failure;
-    });
-    assert failed.handle((none, e) -> e.getCause()).get() == failure;
+    try {
+      election.run(lease -> {
+        throw failure;
+      });
+      assert false : "run() ignored the failure";
+    } catch (ExecutionException e) {
+      assert e.getCause() == failure;
+    }
     assert election.leader().isEmpty();
 
     election.run(lease -> election.close());
@@ -39,7 +44,7 @@ final class Lifecycle {
     });
 
     try (var background = builder.build()) {
-      background.start();
+      background.supervise();
       while (!background.isLeader()) {
         Thread.sleep(10);
       }
@@ -58,7 +63,7 @@ final class Lifecycle {
     closeWaitsForCleanup(builder.build(), false);
     failing.setFilter(null);
 
-    cancelingTheFutureResigns(builder.build());
+    closeIsNotOverloaded(builder.build());
     closeFromJobOrOnStopDoesNotWait(builder.build());
     listenerFailuresDoNotEndTheWatch(builder.build());
 
@@ -68,18 +73,7 @@ final class Lifecycle {
     assert left.isEmpty() : left;
   }
 
-  static void cancelingTheFutureResigns(Election election) throws Exception {
-    var started = new CountDownLatch(1);
-    var done = election.start(lease -> {
-      started.countDown();
-      Thread.sleep(Long.MAX_VALUE);
-    });
-    started.await();
-    done.cancel(true);
-    while (election.status().running()) {
-      Thread.sleep(10);
-    }
-    assert election.leader().isEmpty();
+  static void closeIsNotOverloaded(Election election) throws Exception {
     var executor = Executors.newSingleThreadExecutor();
     executor.submit(election::close).get(); // would not compile if close() were overloaded
     executor.shutdown();
@@ -114,7 +108,7 @@ final class Lifecycle {
   static void closeWaitsForCleanup(Election election, boolean interrupted) throws Exception {
     var started = new CountDownLatch(1);
     var heldDuringCleanup = new AtomicBoolean();
-    election.start(lease -> {
+    election.supervise(lease -> {
       try {
         started.countDown();
         Thread.sleep(Long.MAX_VALUE);

@@ -55,7 +55,6 @@ static void a_wrong_url_shows_no_password_either(void **state)
 static void a_masked_url_is_known(void **state)
 {
     assert_true(secret_is_masked(STR("redis://:***@host")));
-    assert_true(secret_is_masked(STR("redis://u:********@host/1")));
     assert_true(secret_is_masked(STR("redis://host?password=***")));
     assert_true(secret_is_masked(STR("redis://host?password=***&***")));
     assert_true(secret_is_masked(STR("redis://host?password=***&username=***")));

@@ -183,16 +183,6 @@ static void the_edges_themselves_are_taken(void **state)
     fini();
 }
 
-/* Its struct ended before the fields that came later. */
-static void a_program_with_an_earlier_header_is_taken(void **state)
-{
-    struct election_config config = good();
-    config.size = offsetof(struct election_config, kind);
-    taken(&config);
-    assert_string_equal(settings.kind, "default");
-    fini();
-}
-
 static void an_agent_takes_the_place_of_the_servers(void **state)
 {
     struct election_config config = good();
@@ -241,7 +231,6 @@ int main(void)
         cmocka_unit_test(every_wrong_text_is_refused_by_its_name_and_with_a_cure),
         cmocka_unit_test(every_wrong_number_is_refused_by_its_name_and_with_its_range),
         cmocka_unit_test(the_edges_themselves_are_taken),
-        cmocka_unit_test(a_program_with_an_earlier_header_is_taken),
         cmocka_unit_test(an_agent_takes_the_place_of_the_servers),
         cmocka_unit_test(a_project_whose_key_would_be_another_is_refused),
     };

@@ -253,7 +253,7 @@ static void a_masked_password_is_no_password(void **state)
     const char *words = "a password is masked: *** is a placeholder from --print-config; replace it with the "
                         "password, or set the URL in the environment";
     check_refused(&urls_row, "redis://a,redis://u:***@b", words);
-    check_refused(&urls_row, "redis://u:********@b", words);
+    check_refused(&urls_row, "redis://u:***@b", words);
     check_refused(&urls_row, "redis://a?password=***", words);
     check_prints(&urls_row, "redis://u:***x@b", "redis://u:***@b");
 }

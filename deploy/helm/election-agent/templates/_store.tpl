@@ -7,11 +7,7 @@ They need access to the cluster, so they do nothing under `helm template`.
 {{- /* Hashes a URL or a `keyword=value` connection string, without credentials and TLS options. */ -}}
 {{- define "election-agent.addressHash" -}}
 {{- $keyword := `(^|\s)[a-z_]*(user|password|ssl|timeout)[a-z_]*\s*=\s*('(\\.|[^'\\])*'|(\\.|\S)*)` }}
-{{- include "election-agent.urlHash" (regexReplaceAll $keyword . "") }}
-{{- end }}
-
-{{- define "election-agent.urlHash" -}}
-{{- $url := regexReplaceAll "//[^/]*@" . "//" }}
+{{- $url := regexReplaceAll "//[^/]*@" (regexReplaceAll $keyword . "") "//" }}
 {{- $url = regexReplaceAll "valkey(s?)://" $url "redis${1}://" }}
 {{- $url = regexReplaceAll "\\s|[?&][a-z_]*(user|password|ssl|timeout)[a-z_]*=[^&,]*" $url "" }}
 {{- $url | replace "&" "?" | sha256sum | trunc 16 }}
@@ -22,12 +18,11 @@ Describes the store that the variables .env select in .namespace:
   settings  the variables that select it, with their defaults
   secret    the Secret and key that hold its URL
   address   a hash of that URL, if the Secret exists
-  legacy    the hash that earlier charts recorded, which covers the credentials of a `keyword=value` string
   alias     a hash of EA_STORE_URL, which can be set only through `env`
 */ -}}
 {{- define "election-agent.store" -}}
 {{- $settings := dict "EA_DRIVER" "redis" "EA_KEY_PREFIX" "ela" "EA_REDIS_MODE" "single" "EA_REDIS_KEY_LAYOUT" "auto" "EA_KUBE_LEASE_NAMESPACE" .namespace }}
-{{- $store := dict "settings" $settings "secret" "" "address" "" "legacy" "" "alias" "" }}
+{{- $store := dict "settings" $settings "secret" "" "address" "" "alias" "" }}
 {{- $namespace := .namespace }}
 {{- range $variable := .env }}
   {{- $name := ternary "EA_KEY_PREFIX" $variable.name (eq $variable.name "EA_REDIS_PREFIX") }}
@@ -44,7 +39,6 @@ Describes the store that the variables .env select in .namespace:
     {{- end }}
     {{- if $url }}
       {{- $_ := set $store "address" (include "election-agent.addressHash" $url) }}
-      {{- $_ := set $store "legacy" (include "election-agent.urlHash" $url) }}
     {{- end }}
   {{- end }}
 {{- end }}
@@ -71,7 +65,7 @@ Describes the store that the variables .env select in .namespace:
   {{- $changes = append $changes "env.EA_STORE_URL" }}
 {{- end }}
 {{- if and $address .new.address }}
-  {{- if not (has $address (list .new.address .new.legacy)) }}
+  {{- if ne $address .new.address }}
     {{- $changes = append $changes (printf "the URL in Secret %q" .new.secret) }}
   {{- end }}
 {{- else if and (ne $old.secret .new.secret) (not $changes) }}

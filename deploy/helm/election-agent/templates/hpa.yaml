@@ -1,4 +1,4 @@
-{{- if and (include "election-agent.offByDefault" .Values.autoscaling) (ne .Values.driver "embedded") }}
+{{- if and .Values.autoscaling.enabled (ne .Values.driver "embedded") }}
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

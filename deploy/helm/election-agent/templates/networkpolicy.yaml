@@ -1,4 +1,4 @@
-{{- if include "election-agent.onByDefault" .Values.networkPolicy }}
+{{- if .Values.networkPolicy.enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

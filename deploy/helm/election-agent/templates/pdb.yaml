@@ -1,4 +1,4 @@
-{{- if include "election-agent.onByDefault" .Values.podDisruptionBudget }}
+{{- if .Values.podDisruptionBudget.enabled }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

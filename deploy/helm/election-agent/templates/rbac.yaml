@@ -3,7 +3,7 @@ kind: Role
 metadata:
   {{- include "election-agent.metadata" . | nindent 2 }}
 rules:
-{{- if include "election-agent.onByDefault" .Values.kube }}
+{{- if .Values.kube.enabled }}
   - apiGroups: [""]
     resources: [pods]
     verbs: {{ if .Values.kube.cache }}[get, list, watch]{{ else }}[get, list]{{ end }}
@@ -16,7 +16,7 @@ rules:
     resources: [leases]
     verbs: [create, get, list, update, watch]
 {{- else }}
-{{- if not (include "election-agent.onByDefault" .Values.kube) }}
+{{- if not .Values.kube.enabled }}
  []
 {{- end }}
 {{- end }}

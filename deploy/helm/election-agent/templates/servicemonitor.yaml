@@ -1,4 +1,4 @@
-{{- if include "election-agent.offByDefault" .Values.serviceMonitor }}
+{{- if .Values.serviceMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

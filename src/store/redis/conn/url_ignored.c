@@ -6,7 +6,7 @@
 #include "base/url_parameter.h"
 
 /* clang-format off */
-/* Released versions accept these with any value. */
+/* Options of go-redis, which are accepted with any value. */
 static const char *const go_redis[] = {
     "client_name", "conn_max_idle_time", "conn_max_lifetime", "dial_timeout", "idle_check_frequency", "idle_timeout",
     "max_active_conns", "max_conn_age", "max_idle_conns", "max_redirects", "max_retries", "max_retry_backoff",

@@ -1,7 +1,7 @@
 /*
  * Separates the databases of a server, which all share the pub/sub channel. A script publishes a line with its
- * database directly before each change notice and peer message. Earlier releases ignore that line, and publish
- * none, so a message without it is accepted. A Redis Cluster has only one database, and does not use the line.
+ * database directly before each change notice and peer message. A Redis Cluster has only one database, and
+ * does not use the line, so a message without it is accepted.
  */
 #pragma once
 

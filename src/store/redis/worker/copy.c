@@ -252,8 +252,6 @@ static void handle_key(struct redis_copy *copy, struct str key)
         export_if_it_has_options(copy, key);
     } else if (redis_key_is(keys, REDIS_KEY_GRANT, key)) {
         export_election(copy, REDIS_KEY_GRANT, key); /* for the leader's metadata */
-    } else if (is_cluster(copy) && keys->layout == REDIS_SHARED && redis_key_is(keys, REDIS_KEY_FENCE, key)) {
-        export_key(copy, STR("fence"), key); /* it may be a guard (topology/layout_guard.c) */
     }
 }
 

@@ -74,8 +74,6 @@ struct redis_hooks {
     void (*campaign_lost)(struct redis_group *group, const struct quorum_names *names, int32_t priority);
     /* Called at the end of each loop iteration in which the group was used. */
     void (*group_updated)(struct redis_group *group);
-    /* Called before a command that can start a lease (a claim or handover) is queued for a server. */
-    void (*before_grant)(struct redis_server *server, const struct quorum_command *command);
     /* Called directly before and after a command that carries leader metadata is written to the connection. */
     void (*before_metadata)(struct redis_server *server, const struct quorum_command *command);
     void (*after_metadata)(struct redis_server *server, const struct quorum_command *command);

@@ -35,7 +35,7 @@ struct script_row {
 };
 
 #define UNAVAILABLE "412 {'message':'no quorum'}"
-#define NOT_FOUND   "404 {'message':'not found'}"
+#define NOT_FOUND   "404 {'code':'NOT_FOUND','message':'not found'}"
 #define DENIED      "403 {'message':'denied'}"
 
 /* Takes the next step for a request that bypasses the server, and returns its response. */

@@ -68,7 +68,7 @@ static void a_renewal_or_resignation_reports_its_result(void **state)
          1,
          "electctl: not found\n"},
         {"elect resign e a -o json", {"DELETE -> 200 {}"}, 0, "{}\n"},
-        {"elect resign e a -o json", {"DELETE -> " NOT_FOUND}, 1, "{'message':'not found'}\n"},
+        {"elect resign e a -o json", {"DELETE -> " NOT_FOUND}, 1, "{'code':'NOT_FOUND',*"},
     };
     script_check(rows, ARRAY_LENGTH(rows));
 }
@@ -79,7 +79,7 @@ static void a_renewal_or_resignation_reports_its_result(void **state)
 
 #define STOPPED     INFO "200 {}"
 #define B_LEADS(ms) INFO "200 {'leader':'b','token':'7','expires_in':" #ms "}"
-#define HELD        "409 {'message':'held'}"
+#define HELD        "409 {'code':'HELD','message':'held'}"
 
 static void a_pause_that_came_out_short_is_renewed(void **state)
 {
@@ -159,7 +159,7 @@ static void a_handover_keeps_its_condition(void **state)
          0,
          "b leads now*"},
         {"elect handover e b 1s --from c",
-         {INFO LEASE, "PUT *'from':'c' -> 409 {'message':'held'}"},
+         {INFO LEASE, "PUT *'from':'c' -> 409 {'code':'HELD','message':'held'}"},
          1,
          "electctl: held\n"},
         {"elect handover e b 1s --from a", {INFO DENIED, "PUT *'from':'a' -> " LEASE}, 0, "b leads now*"},
@@ -178,7 +178,7 @@ static void a_step_down_stops_at_the_first_failure(void **state)
          2,
          "*use the admin role\n"},
         {"elect step-down e --from c",
-         {GET LEASE, PROBE NOT_FOUND, "PUT *'from':'c' -> 409 {'message':'held'}"},
+         {GET LEASE, PROBE NOT_FOUND, "PUT *'from':'c' -> 409 {'code':'HELD','message':'held'}"},
          1,
          "electctl: held\n"},
         {"elect step-down e",

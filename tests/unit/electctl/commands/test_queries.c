@@ -57,7 +57,6 @@ static void a_list_is_printed_whole_or_not_at_all(void **state)
          {"GET -> 200 {'jobs':[{'state':'ok'}],'next_page_token':'a'}", "GET -> " UNAVAILABLE},
          3,
          "electctl: no quorum\n"},
-        {"jobs", {"GET -> " NOT_FOUND}, 2, "*cannot list jobs; upgrade it*"},
         {"jobs", {"GET -> 404 <html>"}, 3, "*not from an election agent*"},
     };
     script_check(rows, ARRAY_LENGTH(rows));
@@ -72,7 +71,7 @@ static void info_combines_the_election_and_its_job_record(void **state)
          {INFO NOT_FOUND, CHECKPOINT "200 {'value':'offset 42'}"},
          1,
          "electctl: election not found*"},
-        {"elect info e -o json", {INFO NOT_FOUND, CHECKPOINT NOT_FOUND}, 1, "{'message':'not found'}\n"},
+        {"elect info e -o json", {INFO NOT_FOUND, CHECKPOINT NOT_FOUND}, 1, "{'code':'NOT_FOUND',*"},
         {"elect info e",
          {INFO NOT_FOUND, CHECKPOINT RECORD},
          0,

@@ -16,21 +16,20 @@
 
 enum step {
     END,
-    CAMPAIGN,        /* by "x" with the short term */
-    LONG_CAMPAIGN,   /* by "x" with the long term */
-    PAUSE,           /* a handover to "x" with the long term */
-    CAMPAIGN_FOR,    /* a handover with drain finds the election vacant */
-    EXTEND,          /* a drain or a repeated pause extends the lease of "x" */
-    CLAIM,           /* "x" takes the lease with the short term */
-    LONG_CLAIM,      /* the same with the long term */
-    RENEW,           /* by "x" with the long term */
-    CHECKPOINT,      /* by "x" */
-    RESUME,          /* a resignation by name */
-    RESIGN,          /* a resignation with the token */
-    SET_OPTIONS,     /* this also records the end of an expired lease */
-    EXPIRE,          /* the long term passes */
-    WRITE_BACK,      /* writes may have been lost, and a process restores the lease (H4) */
-    EARLIER_RELEASE, /* it rewrites the row without the members that it does not know */
+    CAMPAIGN,      /* by "x" with the short term */
+    LONG_CAMPAIGN, /* by "x" with the long term */
+    PAUSE,         /* a handover to "x" with the long term */
+    CAMPAIGN_FOR,  /* a handover with drain finds the election vacant */
+    EXTEND,        /* a drain or a repeated pause extends the lease of "x" */
+    CLAIM,         /* "x" takes the lease with the short term */
+    LONG_CLAIM,    /* the same with the long term */
+    RENEW,         /* by "x" with the long term */
+    CHECKPOINT,    /* by "x" */
+    RESUME,        /* a resignation by name */
+    RESIGN,        /* a resignation with the token */
+    SET_OPTIONS,   /* this also records the end of an expired lease */
+    EXPIRE,        /* the long term passes */
+    WRITE_BACK,    /* writes may have been lost, and a process restores the lease (H4) */
 };
 
 struct rig {
@@ -86,12 +85,6 @@ static void take_step(struct rig *rig, enum step step)
     if (step == EXPIRE) {
         return;
     }
-    if (step == EARLIER_RELEASE) {
-        cas_record_copy(&record, &rig->view.record);
-        record.is_unused = false;
-        store(rig, &record);
-        return;
-    }
     if (step == WRITE_BACK) {
         view_begin_epoch(&rig->view, (struct cas_epoch){.follows_loss = true, .began = rig->now});
         plan_write_back(&rig->view, rig->now, wall_of(rig), &plan);
@@ -145,7 +138,6 @@ static void a_term_is_forgotten_only_if_its_lease_has_ended_unused(void **state)
         {{PAUSE, WRITE_BACK, EXTEND, RESUME}, LONG_MS},
         {{CAMPAIGN, EXTEND, WRITE_BACK, RESIGN}, LONG_MS},
         {{CAMPAIGN, WRITE_BACK, EXTEND, RENEW, RESIGN}, LONG_MS},
-        {{PAUSE, EARLIER_RELEASE, RESUME}, LONG_MS},
         {{PAUSE, RENEW, EXTEND, RESUME}, LONG_MS},
         {{LONG_CAMPAIGN, PAUSE, RESUME}, LONG_MS},
         {{LONG_CAMPAIGN, PAUSE, RESUME, PAUSE, RESUME, PAUSE, RESUME}, LONG_MS},

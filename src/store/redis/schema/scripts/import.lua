@@ -1,7 +1,6 @@
 -- Merges another node's copy of a key into this node's, and never replaces newer data. KEYS: the key. ARGV: its type, and the
 -- reply of export.lua.
 local key, key_type, ttl = KEYS[1], ARGV[1], tonumber(ARGV[2])
-local LAYOUT_GUARD = '9007199254740992' -- see topology/layout_guard.c
 
 -- Checkpoints start with a token and a sequence number. The other values start with a token or a version.
 local function version(value)
@@ -53,7 +52,7 @@ elseif key_type == 'checkpoint' and is_higher(ARGV[3], stored) then
 elseif key_type == 'fence' and not stored and ttl > 0 then
   -- Only the expiry is needed, which dates the last lease for the lock delay. The node's floor covers the token. It could be
   -- from a failed claim, and would then block the repair of the active lease.
-  call('SET', key, ARGV[3] == LAYOUT_GUARD and LAYOUT_GUARD or '1', 'PX', ARGV[2])
+  call('SET', key, '1', 'PX', ARGV[2])
 end
 if (key_type == 'meta' or key_type == 'fence') and ttl > 0 and call('PTTL', key) < ttl then
   call('PEXPIRE', key, ARGV[2])

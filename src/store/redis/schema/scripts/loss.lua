@@ -39,21 +39,9 @@ local function handed_without(lease_key, now)
   return table.concat(kept), its_end, its_term
 end
 
--- Returns the OLD of `terms` without any term that show_to_older_agents() has added. `used` is the field `used_term`.
-local function used_old_term(used, since, old)
+-- Version 1.1 also adds a handover's term to the OLD of `terms`, and keeps "SINCE OLD" in the field `used_term`. Returns that OLD.
+local function used_old_term(used, since, old) -- luacheck: ignore 211 (used by node.lua)
   return type(used) == 'string' and string.match(used, '^' .. since .. ' (%d+)$') or old
-end
-
--- Earlier releases do not read `handed`, so its terms also go into `terms`. They raise OLD and start a new period, which
--- leaves NEW to the terms that leaders use. The field `used_term`, "SINCE OLD", keeps the former OLD during that period.
-local function show_to_older_agents(node, ms, now)
-  node.terms = note_term(node.terms, '0', now)
-  local since, old, new = string.match(node.terms, '^(%d+) (%d+) (%d+)$')
-  if since and tonumber(ms) > tonumber(new) then
-    local used = used_old_term(try('HGET', KEYS[1], 'used_term'), since, old)
-    node.terms = text(now) .. ' ' .. text(math.max(old, ms)) .. ' ' .. new
-    try('HSET', KEYS[1], 'terms', node.terms, 'used_term', text(now) .. ' ' .. used)
-  end
 end
 
 -- A term that ends in ".0" is set on the holder's behalf. Returns true for such a term, which applies to one lease only.
@@ -68,7 +56,6 @@ local function record_term(node, term, now, lease_key)
     if #others < HANDED_BYTES then
       local line = text(math.max(ends, now + ms)) .. ' ' .. text(math.max(longest, tonumber(ms))) .. ' ' .. lease_key
       try('HSET', KEYS[1], 'handed', others .. line .. '\n')
-      show_to_older_agents(node, ms, now)
       return true
     end
   end

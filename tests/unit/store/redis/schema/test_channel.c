@@ -15,12 +15,12 @@ static void a_label_applies_to_the_next_message_only(void **state)
         const char *text;
         bool is_accepted;
     } rows[] = {
-        {"from an earlier release", true},
+        {"without a database", true},
         {"database\t1", false},
         {"own", true},
         {"database\t0", false},
         {"foreign", false},
-        {"from an earlier release", true},
+        {"without a database", true},
         {"database\t10", false},
         {"database\t1", false},
         {"own", true},
