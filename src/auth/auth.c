@@ -57,11 +57,6 @@ const char *auth_role_name(enum auth_role role)
 
 /* --- patterns --- */
 
-static char lower(char c)
-{
-    return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
-}
-
 /*
  * Matches a pattern with `*` wildcards. It backtracks only to the last `*`, so it takes at most pattern.n *
  * text.n steps.
@@ -75,8 +70,8 @@ static bool matches(struct str pattern, struct str text, bool ignore_case)
         if (p < pattern.n && pattern.p[p] == '*') {
             star = p++;
             mark = t;
-        } else if (p < pattern.n &&
-                   (ignore_case ? lower(pattern.p[p]) == lower(text.p[t]) : pattern.p[p] == text.p[t])) {
+        } else if (p < pattern.n && (ignore_case ? ascii_lower(pattern.p[p]) == ascii_lower(text.p[t])
+                                                 : pattern.p[p] == text.p[t])) {
             p++;
             t++;
         } else if (star != SIZE_MAX) {
@@ -104,7 +99,7 @@ static bool matches_exact_case(struct str pattern, struct str text)
 static bool is_dns_name(struct str name)
 {
     for (size_t i = 0; i < name.n; i++) {
-        char c = lower(name.p[i]);
+        char c = ascii_lower(name.p[i]);
         if ((c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '.' && c != '-' && c != '_' && c != '*') {
             return false;
         }
@@ -131,7 +126,7 @@ static uint64_t name_key(struct str name)
     char folded[256] = "";
     size_t n = name.n < sizeof folded ? name.n : sizeof folded;
     for (size_t i = 0; i < n; i++) {
-        folded[i] = lower(name.p[i]);
+        folded[i] = ascii_lower(name.p[i]);
     }
     return str_hash(str_from(folded, n), 0);
 }
@@ -167,22 +162,14 @@ static bool next_field(struct str *rest, struct str *field)
     return field->n > 0 && field->p[0] != '#';
 }
 
-static int hex_value(char c)
-{
-    return c >= '0' && c <= '9'   ? c - '0'
-           : c >= 'a' && c <= 'f' ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                  : -1;
-}
-
 static bool read_digest(struct str field, unsigned char out[AUTH_DIGEST_BYTES])
 {
     if (field.n != (size_t)2 * AUTH_DIGEST_BYTES) {
         return false;
     }
     for (size_t i = 0; i < AUTH_DIGEST_BYTES; i++) {
-        int high = hex_value(field.p[2 * i]);
-        int low = hex_value(field.p[2 * i + 1]);
+        int high = hex_value(ascii_lower(field.p[2 * i]));
+        int low = hex_value(ascii_lower(field.p[2 * i + 1]));
         if (high < 0 || low < 0) {
             return false;
         }

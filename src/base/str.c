@@ -17,11 +17,6 @@
 
 static const char hex_digits[] = "0123456789abcdef";
 
-static char to_lower(char c)
-{
-    return c >= 'A' && c <= 'Z' ? (char)(c + ('a' - 'A')) : c;
-}
-
 static bool is_digit(char c)
 {
     return c >= '0' && c <= '9';
@@ -33,7 +28,7 @@ bool str_eq_nocase(struct str a, struct str b)
         return false;
     }
     for (size_t i = 0; i < a.n; i++) {
-        if (to_lower(a.p[i]) != to_lower(b.p[i])) {
+        if (ascii_lower(a.p[i]) != ascii_lower(b.p[i])) {
             return false;
         }
     }
@@ -383,23 +378,14 @@ const char *str_split_host(struct str text, struct str *host, int32_t *port)
     return NULL;
 }
 
-static int hex_value(char c)
-{
-    if (is_digit(c)) {
-        return c - '0';
-    }
-    c = to_lower(c);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 size_t str_percent_decode(struct str s, char *out)
 {
     size_t n = 0;
     for (size_t i = 0; i < s.n; i++) {
         char c = s.p[i];
         if (c == '%') {
-            int high = s.n - i > 2 ? hex_value(s.p[i + 1]) : -1;
-            int low = s.n - i > 2 ? hex_value(s.p[i + 2]) : -1;
+            int high = s.n - i > 2 ? hex_value(ascii_lower(s.p[i + 1])) : -1;
+            int low = s.n - i > 2 ? hex_value(ascii_lower(s.p[i + 2])) : -1;
             if (high < 0 || low < 0) {
                 return SIZE_MAX;
             }

@@ -135,3 +135,15 @@ size_t str_plain(struct str s);
 #define STR_ESCAPED_BYTES_MAX 12
 size_t str_escape_next(struct str s, char out[STR_ESCAPED_BYTES_MAX], size_t *written);
 size_t str_json_next(struct str s, char out[STR_ESCAPED_BYTES_MAX], size_t *written);
+
+/* Unlike tolower(), this ignores the locale, which the host process of libelection may have set. */
+static inline char ascii_lower(char c)
+{
+    return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
+}
+
+/* Returns the value of a lowercase hexadecimal digit, or -1. */
+static inline int hex_value(char c)
+{
+    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}

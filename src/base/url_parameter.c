@@ -22,11 +22,6 @@ static const char *const critical_names[] = {
 };
 /* clang-format on */
 
-static char lowercase(char c)
-{
-    return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
-}
-
 /* Returns true if at most `typos` insertions, deletions, replacements or swaps turn `a` into `b`. */
 static bool resembles(const char *a, const char *b, unsigned typos) /* NOLINT(misc-no-recursion) */
 {
@@ -47,7 +42,7 @@ bool url_parameter_is_critical(struct str name)
     size_t decoded = str_percent_decode(name, word);
     size_t n = 0;
     for (size_t i = 0; decoded != SIZE_MAX && i < decoded; i++) {
-        char c = lowercase(word[i]);
+        char c = ascii_lower(word[i]);
         if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')) {
             word[n++] = c;
         }

@@ -1,6 +1,5 @@
 /* Parses the text of a setting into its C type. See value.h. */
 #include <arpa/inet.h>
-#include <ctype.h>
 #include <math.h>
 #include <stdlib.h>
 #include <sys/un.h>
@@ -71,7 +70,7 @@ static enum err parse_driver(const struct config_row *row, struct str text, char
     }
     *member = mem_text(text);
     for (char *c = *member; *c != '\0'; c++) {
-        *c = *c >= 'A' && *c <= 'Z' ? (char)(*c - 'A' + 'a') : *c;
+        *c = ascii_lower(*c);
     }
     return EA_OK;
 }
@@ -208,11 +207,11 @@ static bool read_integer(struct str text, uint64_t *out)
     }
     *out = 0;
     for (size_t i = 2; i < text.n; i++) {
-        char c = text.p[i];
-        if (!isxdigit((unsigned char)c)) {
+        int digit = hex_value(ascii_lower(text.p[i]));
+        if (digit < 0) {
             return false;
         }
-        *out = *out * 16 + (uint64_t)(c <= '9' ? c - '0' : (c | 0x20) - 'a' + 10);
+        *out = *out * 16 + (uint64_t)digit;
     }
     return true;
 }

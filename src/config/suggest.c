@@ -5,10 +5,7 @@
 
 static char fold(char c)
 {
-    if (c >= 'A' && c <= 'Z') {
-        return (char)(c - 'A' + 'a');
-    }
-    return c == '-' ? '_' : c;
+    return c == '-' ? '_' : ascii_lower(c);
 }
 
 static unsigned min_of(unsigned a, unsigned b)

@@ -35,16 +35,11 @@ static char *encode_hex(char *out, const void *bytes, size_t n)
     return out;
 }
 
-static int hex_digit_value(char c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 static bool decode_hex(struct str digits, char *out)
 {
     for (size_t i = 0; i < digits.n / 2; i++) {
-        int high = hex_digit_value(digits.p[2 * i]);
-        int low = hex_digit_value(digits.p[2 * i + 1]);
+        int high = hex_value(digits.p[2 * i]);
+        int low = hex_value(digits.p[2 * i + 1]);
         if (high < 0 || low < 0) {
             return false;
         }

@@ -24,11 +24,6 @@ const ProtobufCFieldDescriptor *protobuf_field(const ProtobufCMessageDescriptor 
     return NULL;
 }
 
-static char lower(char c)
-{
-    return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
-}
-
 static char upper(char c)
 {
     return c >= 'a' && c <= 'z' ? (char)(c - 'a' + 'A') : c;
@@ -54,7 +49,7 @@ static bool resembles_field_name(struct str key, const char *name, bool *is_came
         if (at == key.n || *name == '\0') {
             return at == key.n && *name == '\0';
         }
-        if (lower(key.p[at]) != lower(*name)) {
+        if (ascii_lower(key.p[at]) != ascii_lower(*name)) {
             return false;
         }
         *is_camel_case = *is_camel_case && key.p[at] == (follows_underscore ? upper(*name) : *name);

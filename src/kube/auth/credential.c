@@ -7,7 +7,6 @@
  */
 #include <jansson.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "base/log.h"
 #include "base/mem.h"
@@ -52,19 +51,6 @@ static void set_bearer(struct kube *kube, struct str token)
 
 /* --- from a file --- */
 
-static bool read_file_stamp(const char *path, int64_t stamp[4])
-{
-    struct stat s;
-    if (stat(path, &s) != 0) {
-        return false;
-    }
-    stamp[0] = s.st_mtim.tv_sec;
-    stamp[1] = s.st_mtim.tv_nsec;
-    stamp[2] = s.st_size;
-    stamp[3] = (int64_t)s.st_ino;
-    return true;
-}
-
 static enum err read_token(struct kube *kube, struct error *error)
 {
     struct buf text = BUF_EMPTY;
@@ -102,15 +88,14 @@ static enum err get_from_text(struct kube *kube, struct error *error)
 static enum err get_from_file(struct kube *kube, struct error *error)
 {
     struct kube_credential *credential = &kube->credential;
-    int64_t stamp[4] = {0};
-    bool exists = read_file_stamp(kube->access.token_file, stamp);
-    if (credential->is_loaded && exists && memcmp(stamp, credential->file_stamp, sizeof stamp) == 0) {
+    struct stamp stamp = stamp_of(kube->access.token_file);
+    if (credential->is_loaded && stamp_equal(&stamp, &credential->file_stamp)) {
         return EA_OK;
     }
     struct error reason = ERROR_NONE;
     enum err err = read_token(kube, &reason);
     if (err == EA_OK) {
-        memcpy(credential->file_stamp, stamp, sizeof stamp);
+        credential->file_stamp = stamp;
         credential->is_loaded = true;
     } else if (credential->bearer.n > 0) {
         log_warning("kube", "cannot reload the Kubernetes token; using the previous one",

@@ -132,9 +132,7 @@ static enum err check_server(struct kube_access *access, const struct kubeconfig
 {
     struct str s = str_of(access->server);
     for (char *c = access->server; *c != '\0' && *c != ':'; c++) {
-        if (*c >= 'A' && *c <= 'Z') {
-            *c = (char)(*c - 'A' + 'a');
-        }
+        *c = ascii_lower(*c);
     }
     bool scheme = str_starts(s, STR("https://")) || str_starts(s, STR("http://"));
     if (!scheme || strpbrk(access->server, " \"\\#?@") != NULL) {

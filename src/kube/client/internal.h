@@ -6,6 +6,7 @@
 
 #include "base/list.h"
 #include "base/sm.h"
+#include "base/stamp.h"
 #include "kube/auth/access.h"
 #include "kube/client/libcurl.h"
 #include "kube/kube.h"
@@ -19,9 +20,9 @@ struct kube_credential {
     struct buf cert;   /* Client certificate from the plugin. If empty, the one in kube_access is used. */
     struct buf key;    /* The private key of `cert`. */
     bool is_loaded;    /* True if the credential has been loaded and the server has not rejected it since. */
-    struct mono expires;   /* When to run the plugin again, or MONO_NEVER to run it again only after a 401. */
-    int64_t file_stamp[4]; /* The token file's mtime (s, ns), size and inode when it was last read. */
-    struct kube_exec *exec; /* The running plugin, or NULL. */
+    struct mono expires; /* When to run the plugin again, or MONO_NEVER to run it again only after a 401. */
+    struct stamp file_stamp; /* Of the token file, when it was last read. */
+    struct kube_exec *exec;  /* The running plugin, or NULL. */
 };
 
 /*

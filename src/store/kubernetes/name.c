@@ -129,12 +129,6 @@ bool lease_name_write(struct str kind, struct str election, char out[LEASE_NAME_
 
 /* --- decoding --- */
 
-static int digit(char c)
-{
-    const char *at = c != '\0' ? strchr(hex, c) : NULL;
-    return at != NULL ? (int)(at - hex) : -1;
-}
-
 /*
  * The inverse of escape(). It also accepts input that escape() would never produce. lease_name_read() detects
  * such input by encoding the result again and comparing the two names.
@@ -145,8 +139,8 @@ static bool unescape(struct str s, char *out, size_t cap, size_t *n)
     while (s.n > 0) {
         char c = s.p[0];
         size_t used = 1;
-        if (s.n >= 4 && s.p[0] == '-' && s.p[1] == '-' && digit(s.p[2]) >= 0 && digit(s.p[3]) >= 0) {
-            c = (char)(digit(s.p[2]) * 16 + digit(s.p[3]));
+        if (s.n >= 4 && s.p[0] == '-' && s.p[1] == '-' && hex_value(s.p[2]) >= 0 && hex_value(s.p[3]) >= 0) {
+            c = (char)(hex_value(s.p[2]) * 16 + hex_value(s.p[3]));
             used = 4;
         }
         if (*n == cap) {

@@ -318,7 +318,7 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     /* R2DBC also accepts the names of its enum, such as VERIFY_FULL. */
     for (size_t i = 0; i < encoded.n && str_eq(name, STR("sslMode")); i++) {
         char c = encoded.p[i];
-        encoded.p[i] = (char)(c == '_' ? '-' : c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
+        encoded.p[i] = c == '_' ? '-' : ascii_lower(c);
     }
     for (size_t i = 0; i < ARRAY_LENGTH(synonyms); i++) {
         if (str_eq(name, str_of(synonyms[i][0]))) {
