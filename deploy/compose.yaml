@@ -25,7 +25,7 @@ x-redis: &redis
   image: redis:7
   restart: unless-stopped
   # Protected mode would reject the agents. Only the official image disables it by default.
-  command: [redis-server, --appendonly, "yes", --maxmemory-policy, noeviction, --protected-mode, "no"]
+  command: [redis-server, --appendonly, "yes", --appendfsync, always, --maxmemory-policy, noeviction, --protected-mode, "no"]
   healthcheck: {test: [CMD, redis-cli, ping], interval: 5s, timeout: 3s, retries: 3}
 
 services:

@@ -81,7 +81,7 @@ spec:
       containers:
         - name: redis
           image: redis:7
-          args: ["--dir", "/data", "--appendonly", "yes", "--maxmemory-policy", "noeviction", "--protected-mode", "no"]
+          args: ["--dir", "/data", "--appendonly", "yes", "--appendfsync", "always", "--maxmemory-policy", "noeviction", "--protected-mode", "no"]
           ports:
             - name: redis
               containerPort: 6379
