@@ -39,7 +39,7 @@ static enum err read_rules(struct auth **out, const struct agent *agent, struct 
     struct buf text = BUF_EMPTY;
     *out = NULL;
     config_file_format_path(file, shown);
-    enum err err = config_file_read(file, &text, error);
+    enum err err = config_file_read_utf8(file, &text, error);
     if (err == EA_OK && agent->private_port != NULL) {
         buf_format(&text, "\n%.*s", STR_ARG(agent->private_port->rule));
     }

@@ -5,8 +5,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "config/text.h"
-
 #define CHUNK_BYTES ((size_t)16 * 1024)
 
 void config_file_format_path(const char *path, char out[CONFIG_SHOWN_PATH_BYTES])
@@ -55,8 +53,31 @@ enum err config_file_read(const char *path, struct buf *out, struct error *error
             goto out;
         }
     }
-    text_normalize(out);
 out:
     close(fd);
     return e;
+}
+
+enum err config_file_read_utf8(const char *path, struct buf *out, struct error *error)
+{
+    enum err e = config_file_read(path, out, error);
+    if (e != EA_OK || out->n == 0) {
+        return e;
+    }
+    if (memchr(out->p, '\0', out->n) != NULL) {
+        char shown[CONFIG_SHOWN_PATH_BYTES];
+        config_file_format_path(path, shown);
+        return error_set(error, EA_CONFIG, "%s contains a NUL byte, as UTF-16 does; save it as UTF-8", shown);
+    }
+    const struct str byte_order_mark = STR("\xef\xbb\xbf");
+    size_t n = 0;
+    for (size_t i = str_starts(buf_str(out), byte_order_mark) ? byte_order_mark.n : 0; i < out->n; i++) {
+        if (out->p[i] != '\r') {
+            out->p[n++] = out->p[i];
+        } else if (i + 1 == out->n || out->p[i + 1] != '\n') {
+            out->p[n++] = '\n';
+        }
+    }
+    out->n = n;
+    return EA_OK;
 }

@@ -326,7 +326,7 @@ static enum err read_dotenv(struct config_loader *loader)
     config_file_format_path(loader->io->dotenv, shown);
     loader->file = shown;
     struct buf text = BUF_EMPTY;
-    enum err e = config_file_read(loader->io->dotenv, &text, loader->error);
+    enum err e = config_file_read_utf8(loader->io->dotenv, &text, loader->error);
     if (e == EA_OK) {
         e = dotenv_parse(buf_str(&text), shown, &reader, loader->error);
         if (loader->failed != EA_OK) {
@@ -414,6 +414,17 @@ static const struct raw_setting *effective_value(const struct config_loader *loa
     return loader->flags[setting].text != NULL ? &loader->flags[setting] : &loader->given[setting];
 }
 
+/* Also true if the text has only a byte order mark, as PowerShell writes for a command without output. */
+static bool is_blank(struct str text)
+{
+    for (size_t i = 0; i < text.n; i++) {
+        if (text.p[i] > ' ' && text.p[i] <= '~') {
+            return false;
+        }
+    }
+    return true;
+}
+
 static enum err read_file(struct config_loader *loader)
 {
     const struct raw_setting *path = effective_value(loader, CONFIG_SETTING_config_file);
@@ -426,7 +437,7 @@ static enum err read_file(struct config_loader *loader)
     struct buf text = BUF_EMPTY;
     enum err e = config_file_read(path->text, &text, loader->error);
     if (e == EA_OK) {
-        if (str_trim(buf_str(&text)).n == 0) { /* An empty file is often the result of a failed export. */
+        if (is_blank(buf_str(&text))) { /* An empty file is often the result of a failed export. */
             warn(loader, "%s is empty; no settings were read from it", shown);
         }
         e = yaml_parse_flat(buf_str(&text), shown, on_yaml_entry, loader, loader->error);

@@ -14,7 +14,6 @@ config_lib = static_library(
     'row.c',
     'show.c',
     'store_url.c',
-    'text.c',
     'value.c',
     'yaml_flat.c',
   ),

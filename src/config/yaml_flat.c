@@ -4,7 +4,6 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "config/text.h"
 
 /* A map that the parser is currently inside. `path_bytes` is the length of its dotted path. */
 struct yaml_level {
@@ -54,6 +53,15 @@ static const char *advice_for(const struct yaml_reader *reader, const char *prob
     return "";
 }
 
+static unsigned line_at(struct str text, size_t offset)
+{
+    unsigned line = 1;
+    for (size_t i = 0; i < text.n && i < offset; i++) {
+        line += text.p[i] == '\n';
+    }
+    return line;
+}
+
 static enum err next_event(struct yaml_reader *reader, yaml_event_t *event)
 {
     if (yaml_parser_parse(&reader->parser, event) != 0) {
@@ -62,10 +70,11 @@ static enum err next_event(struct yaml_reader *reader, yaml_event_t *event)
     const yaml_parser_t *p = &reader->parser;
     const char *problem = p->problem != NULL ? p->problem : "not YAML";
     if (p->error == YAML_READER_ERROR) {
-        bool octets = strstr(problem, "octet") != NULL || strstr(problem, "UTF-8") != NULL;
+        /* UTF-16 without a byte order mark fails at a NUL byte. */
+        bool is_encoding = strstr(problem, "control") == NULL || p->problem_value == 0;
         return error_set(reader->error, EA_CONFIG, "%s:%u: %s%s", reader->file,
-                         text_line_of(reader->text, p->problem_offset), problem,
-                         octets ? "; save the file as UTF-8" : "");
+                         line_at(reader->text, p->problem_offset), problem,
+                         is_encoding ? "; save the file as UTF-8" : "");
     }
     if (p->error == YAML_MEMORY_ERROR) {
         return error_set(reader->error, EA_NOMEM, "%s: out of memory", reader->file);
@@ -327,7 +336,6 @@ enum err yaml_parse_flat(struct str text, const char *file, yaml_entry_fn entry,
         e = error_set(error, EA_NOMEM, "%s: out of memory", file);
         goto out;
     }
-    yaml_parser_set_encoding(&reader->parser, YAML_UTF8_ENCODING);
     yaml_parser_set_input_string(&reader->parser, (const unsigned char *)(text.n > 0 ? text.p : ""), text.n);
     unsigned documents = 0;
     for (bool end = false; e == EA_OK && !end;) {

@@ -67,7 +67,7 @@ static const char configuration_head[] =
     "- `.env` can be shared with other programs: only `EA_` lines must be valid. `${NAME}` and\n"
     "  `${NAME:-default}` are expanded outside single quotes. No other source expands variables.\n"
     "  `$NAME` without braces stays as it is, with a warning if that variable is defined.\n"
-    "- Files can be UTF-8 or UTF-16, with any line endings.\n"
+    "- Files are UTF-8, with any line endings. The YAML file can also be UTF-16 with a byte order mark.\n"
     "- The YAML file holds one document of at most 1 MiB, without duplicate keys, anchors, aliases or\n"
     "  tags.\n"
     "- In flags, `-` and `_` are interchangeable.\n";

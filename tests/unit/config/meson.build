@@ -1,5 +1,5 @@
 # One test program a source file; a test links only what its room may use.
-foreach name : ['check', 'cpu_quota', 'dotenv', 'file', 'flags', 'load', 'option', 'row', 'show', 'store_url', 'suggest', 'text', 'value', 'yaml_flat']
+foreach name : ['check', 'cpu_quota', 'dotenv', 'file', 'flags', 'load', 'option', 'row', 'show', 'store_url', 'suggest', 'value', 'yaml_flat']
   exe = executable(
     'test_config_' + name,
     ['test_' + name + '.c', 'support.c'],

@@ -5,16 +5,33 @@
 
 #include "config/file.h"
 
-static void a_file_is_read_whole_as_plain_text(void **state)
+static void utf8_loses_its_mark_and_utf16_is_rejected(void **state)
 {
-    char path[MEMORY_PATH_BYTES];
-    int fd = memory_file("\xef\xbb\xbfplain\r\n\0text", 14, path);
-    struct buf out = BUF_EMPTY;
-    assert_int_equal(config_file_read(path, &out, NULL), EA_OK);
-    assert_int_equal(out.n, 10);
-    assert_memory_equal(out.p, "plain\n\0tex", 10);
-    buf_fini(&out);
-    close(fd);
+    static const struct {
+        struct str saved;
+        const char *text; /* NULL if the file is rejected */
+    } rows[] = {
+        {STR_INIT(""), ""},
+        {STR_INIT("\xef\xbb\xbf"), ""},
+        {STR_INIT("\xef\xbb\xbfx=\xc3\xbc\r\ny\r\n"), "x=\xc3\xbc\ny\n"},
+        {STR_INIT("x\r\ry\r"), "x\n\ny\n"},
+        {STR_INIT("# \xfc\nx"), "# \xfc\nx"},
+        {STR_INIT("\xff\xfex\0\n\0"), NULL},
+        {STR_INIT("\xfe\xff\0x\0\n"), NULL},
+        {STR_INIT("x\0\n\0"), NULL},
+        {STR_INIT("x\ny\0\n\0"), NULL},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char path[MEMORY_PATH_BYTES];
+        int fd = memory_file(rows[i].saved.p, rows[i].saved.n, path);
+        struct buf out = BUF_EMPTY;
+        struct error error = ERROR_NONE;
+        assert_int_equal(config_file_read_utf8(path, &out, &error), rows[i].text != NULL ? EA_OK : EA_CONFIG);
+        assert_true(rows[i].text != NULL ? str_eq(buf_str(&out), str_of(rows[i].text))
+                                         : strstr(error.text, "UTF-16 does; save it as UTF-8") != NULL);
+        buf_fini(&out);
+        close(fd);
+    }
 }
 
 static void a_pipe_is_read_to_its_end(void **state)
@@ -79,7 +96,7 @@ static void long_paths_keep_their_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_file_is_read_whole_as_plain_text),
+        cmocka_unit_test(utf8_loses_its_mark_and_utf16_is_rejected),
         cmocka_unit_test(a_pipe_is_read_to_its_end),
         cmocka_unit_test(a_missing_file_is_told_from_others),
         cmocka_unit_test(a_file_over_the_bound_is_refused),

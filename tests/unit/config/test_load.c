@@ -201,13 +201,15 @@ static void files_may_be_saved_in_other_ways(void **state)
     struct config *config;
     enum config_action action;
     struct error error = ERROR_NONE;
-    assert_int_equal(config_load(&config, &io, &action, &error), EA_OK);
-    assert_string_equal(config->name, "z\xc3\xbc");
-    config_free(config);
+    assert_int_equal(config_load(&config, &io, &action, &error), EA_CONFIG);
+    assert_non_null(strstr(error.text, "UTF-16 does; save it as UTF-8"));
     close(fd);
     struct loaded l;
     expect_loaded(&l, .yaml = yaml, .yaml_bytes = sizeof yaml);
     assert_string_equal(l.config->name, "z\xc3\xbc");
+    loaded_fini(&l);
+    expect_loaded(&l, .yaml = "\xef\xbb\xbf# one\rname: b\r\n");
+    assert_string_equal(l.config->name, "b");
     loaded_fini(&l);
     expect_loaded(&l, .dotenv = "# one\rEA_NAME=a\r");
     assert_string_equal(l.config->name, "a");
@@ -389,6 +391,9 @@ static void an_empty_file_is_warned_about(void **state)
 {
     struct loaded l;
     expect_loaded(&l, .yaml = " \n");
+    assert_true(warned(&l, " is empty; no settings were read from it\n"));
+    loaded_fini(&l);
+    expect_loaded(&l, .yaml = "\xff\xfe");
     assert_true(warned(&l, " is empty; no settings were read from it\n"));
     loaded_fini(&l);
 }

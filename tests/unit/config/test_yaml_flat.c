@@ -118,6 +118,7 @@ static void broken_yaml_is_placed(void **state)
     check_wrong(STR("a: [1, 2\n"), "a.yaml:2:1: did not find expected ',' or ']'");
     check_wrong(STR("a: 'x\n"), "a.yaml:2:1: found unexpected end of stream");
     check_wrong(STR("a: \xff\n"), "a.yaml:1: invalid leading UTF-8 octet; save the file as UTF-8");
+    check_wrong(STR("a\0:\0"), "a.yaml:1: control characters are not allowed; save the file as UTF-8");
     check_wrong(STR("a: \x01\n"), "a.yaml:1: control characters are not allowed");
 }
 
