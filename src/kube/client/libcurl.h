@@ -10,10 +10,10 @@
 
 /* clang-format off */
 #define LIBCURL_FUNCTIONS(F) \
-    F(easy_cleanup) F(easy_getinfo) F(easy_init) F(easy_reset) F(easy_setopt) F(easy_strerror) \
+    F(easy_cleanup) F(easy_getinfo) F(easy_init) F(easy_reset) F(easy_setopt) F(easy_strerror) F(free) \
     F(global_cleanup) F(global_init) F(multi_add_handle) F(multi_assign) F(multi_cleanup) \
     F(multi_info_read) F(multi_init) F(multi_remove_handle) F(multi_setopt) F(multi_socket_action) \
-    F(slist_append) F(slist_free_all) F(version_info)
+    F(slist_append) F(slist_free_all) F(url) F(url_cleanup) F(url_get) F(url_set) F(version_info)
 /* clang-format on */
 
 /* libcurl.easy_init is curl_easy_init, and so on. Valid after libcurl_load() has succeeded. */

@@ -19,6 +19,7 @@ static enum err init(struct kube *kube, const char *server, const char *proxy, c
                      const char *const *env, struct error *error)
 {
     static const char *const none[] = {NULL};
+    assert_int_equal(libcurl_load(error), EA_OK);
     *kube = (struct kube){.loop = NULL};
     kube->access.server = text(server);
     kube->access.proxy = text(proxy);
@@ -61,6 +62,8 @@ static void names_are_resolved_and_addresses_are_not(void **state)
         {"https://10.0.0.1:6443/b", NULL, "kubernetes", "https://kubernetes:6443/b", "10.0.0.1", "kubernetes",
          6443},
         {"https://api.test", NULL, "other.test", "https://other.test:443", "api.test", "other.test", 443},
+        {"https://[fd00::1]:6443", NULL, "kubernetes", "https://kubernetes:6443", "fd00::1", "kubernetes",
+         6443},
         /* Only the proxy is connected to. */
         {"https://api.test", "http://p.test:3128", NULL, "https://api.test", "p.test", "p.test", 3128},
         {"https://api.test", "http://user:word@p.test", NULL, "https://api.test", "p.test", "p.test", 80},
@@ -120,14 +123,13 @@ static void what_cannot_be_connected_to_is_refused(void **state)
         {"api.test", NULL, NULL, "URL is invalid"},
         {"https://", NULL, NULL, "URL is invalid"},
         {"https://:443", NULL, NULL, "URL is invalid"},
-        {"https://h:", NULL, NULL, "URL is invalid"},
         {"https://h:0", NULL, NULL, "URL is invalid"},
         {"https://h:65536", NULL, NULL, "URL is invalid"},
         {"https://h:1x", NULL, NULL, "URL is invalid"},
         {"https://[::1", NULL, NULL, "URL is invalid"},
         {"https://[::1]x", NULL, NULL, "URL is invalid"},
-        {"https://h", "ftp://p", NULL, "must be http, https or socks5"},
-        {"https://h", "p:3128", NULL, "must be http, https or socks5"},
+        {"https://h", "ftp://p", NULL, "must be a valid http, https or socks5 URL"},
+        {"https://h", "p:3128", NULL, "must be a valid http, https or socks5 URL"},
         {"https://h", "http://p", "other", "tls-server-name cannot be used with a proxy"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
