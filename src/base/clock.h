@@ -13,6 +13,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/str.h"
+
 struct mono {
     int64_t us;
 };
@@ -95,5 +97,5 @@ void clock_fake_advance_us(struct clock_fake *fake, int64_t us);
  */
 #define WALL_TEXT_BYTES 32
 void wall_format(struct wall t, char out[WALL_TEXT_BYTES]);
-/* Reads what wall_format() writes, with or without the milliseconds. Ignores any text that follows. */
-bool wall_parse(const char *text, struct wall *out);
+/* Parses an RFC 3339 timestamp. Returns false if the text is invalid. */
+bool wall_parse(struct str text, struct wall *out);

@@ -24,7 +24,7 @@ static const char *format_age(const char *at, char out[AGE_BYTES])
 {
     struct wall then;
     char span[OUTPUT_DURATION_BYTES];
-    if (!wall_parse(at, &then)) {
+    if (!wall_parse(str_of(at), &then)) {
         return at;
     }
     int64_t past = (int64_t)time(NULL) - then.us / 1000000;

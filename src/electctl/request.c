@@ -152,7 +152,7 @@ uint64_t object_token(const json_t *object)
 struct wall object_time(const json_t *object, const char *name)
 {
     struct wall at;
-    return wall_parse(object_text(object, name), &at) ? at : (struct wall){0};
+    return wall_parse(str_of(object_text(object, name)), &at) ? at : (struct wall){0};
 }
 
 const char *response_text(const struct ctl_response *response, const char *name)

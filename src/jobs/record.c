@@ -64,7 +64,7 @@ static int64_t get_number(const json_t *object, const char *name, int64_t max)
 static struct wall get_time(const json_t *object, const char *name)
 {
     struct wall at;
-    return wall_parse(get_text(object, name), &at) && at.us >= SECOND_US ? at : (struct wall){0};
+    return wall_parse(str_of(get_text(object, name)), &at) && at.us >= SECOND_US ? at : (struct wall){0};
 }
 
 static void parse_attempt(const json_t *object, struct job_attempt *out)

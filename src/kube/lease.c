@@ -140,7 +140,7 @@ static bool get_time(const json_t *object, const char *key, struct wall *out)
     const json_t *value = json_object_get(object, key);
     out->us = 0;
     return value == NULL || json_is_null(value) ||
-           (json_is_string(value) && kube_time_parse(str_of(json_string_value(value)), out));
+           (json_is_string(value) && wall_parse(str_of(json_string_value(value)), out));
 }
 
 static enum err invalid_field(const char *field, struct error *error)

@@ -95,7 +95,7 @@ static bool read_last_renewal(const struct kube_lease *lease, uint64_t *duration
     struct str word;
     return str_split(&rest, 's', &seconds) && str_to_u64(seconds, duration_s) && *duration_s > 0 &&
            *duration_s < UNLIMITED_S && str_split(&rest, ' ', &word) && str_split(&rest, ' ', &word) &&
-           kube_time_parse(rest, renewed);
+           wall_parse(rest, renewed);
 }
 
 /*
@@ -110,7 +110,7 @@ static void restore_holder(struct kube_lease *lease)
     struct wall acquired;
     if (!str_split(&holder, ' ', &word) || !str_to_u64(word, &token) ||
         token != (uint64_t)lease->transitions || !str_split(&holder, ' ', &word) ||
-        !kube_time_parse(word, &acquired) || holder.n == 0 || holder.n >= sizeof lease->holder ||
+        !wall_parse(word, &acquired) || holder.n == 0 || holder.n >= sizeof lease->holder ||
         memchr(holder.p, '\0', holder.n) != NULL) {
         return;
     }

@@ -12,7 +12,6 @@
 #include "base/mem.h"
 #include "kube/client/internal.h"
 #include "kube/items.h"
-#include "kube/timestamp.h"
 
 /*
  * The client refreshes a plugin's credential this long before it expires. A short-lived credential, valid for
@@ -161,7 +160,7 @@ static enum err read_status(const json_t *status, struct wall now, struct kube_p
         return invalid_output("has neither a token nor a certificate", error);
     }
     if (expires != NULL) {
-        if (!kube_time_parse(str_of(expires), &at)) {
+        if (!wall_parse(str_of(expires), &at)) {
             return invalid_output("has an invalid expirationTimestamp", error);
         }
         out->expires_in_us = at.us - now.us;

@@ -89,18 +89,39 @@ static void the_calendar_is_that_of_the_c_library(void **state)
         int year = (text[0] - '0') * 1000 + (text[1] - '0') * 100 + (text[2] - '0') * 10 + (text[3] - '0');
         assert_int_equal(year, tm.tm_year + 1900);
         struct wall parsed;
-        assert_true(wall_parse(text, &parsed));
+        assert_true(wall_parse(str_of(text), &parsed));
         assert_in_range(us - parsed.us, 0, 999);
     }
 }
 
-static void a_wall_time_is_read_with_or_without_milliseconds(void **state)
+static void a_wall_time_is_read_with_its_fraction_and_offset(void **state)
 {
-    struct wall at = {0};
-    assert_true(wall_parse("1970-01-01T00:00:02Z", &at) && at.us == 2000000);
-    assert_true(wall_parse("1970-01-01T00:00:02.345678Z", &at) && at.us == 2345000);
-    assert_false(wall_parse("1970-01-01", &at));
-    assert_false(wall_parse("", &at));
+    static const struct {
+        const char *text;
+        int64_t us;
+    } rows[] = {{"1970-01-01T00:00:00Z", 0},
+                {"1970-01-01T00:00:01.5Z", 1500000},
+                {"1970-01-01T01:00:00.000001+01:00", 1},
+                {"1970-01-01T09:00:02.000+09:00", 2000000},
+                {"1969-12-31T23:30:02-00:30", 2000000},
+                {"2026-11-24T13:10:09.123456789Z", 1795525809123456}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct wall t;
+        assert_true(wall_parse(str_of(rows[i].text), &t));
+        assert_int_equal(t.us, rows[i].us);
+    }
+    static const char *const wrong[] = {"",
+                                        "2026-11-24",
+                                        "2026-11-24T13:10:09",
+                                        "2026-13-24T13:10:09Z",
+                                        "2026-11-24T25:10:09Z",
+                                        "2026-11-24T13:10:09+1:00",
+                                        "2026-11-24T13:10:09Zx",
+                                        "-026-11-24T13:10:09Z"};
+    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
+        struct wall t;
+        assert_false(wall_parse(str_of(wrong[i]), &t));
+    }
 }
 
 int main(void)
@@ -111,7 +132,7 @@ int main(void)
         cmocka_unit_test(times_are_compared_and_subtracted),
         cmocka_unit_test(a_wall_time_is_written_as_rfc_3339),
         cmocka_unit_test(the_calendar_is_that_of_the_c_library),
-        cmocka_unit_test(a_wall_time_is_read_with_or_without_milliseconds),
+        cmocka_unit_test(a_wall_time_is_read_with_its_fraction_and_offset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -96,13 +96,13 @@ static void long_record_loses_details_in_order(void **state)
     assert_int_equal(seen, 0x7f); /* every number of steps has occurred */
 }
 
-static void milliseconds_require_three_digits(void **state)
+static void times_are_read_as_rfc_3339(void **state)
 {
     static const struct {
         const char *suffix;
         int64_t us;
-    } rows[] = {
-        {".123Z", 1123000}, {".123", 1123000}, {".123456Z", 1123000}, {".12", 1000000}, {"Z", 1000000}};
+    } rows[] = {{".123Z", 1123000},   {".5Z", 1500000}, {"Z", 1000000},
+                {"-00:01", 61000000}, {"", 0},          {"junk", 0}};
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         char text[JOB_RECORD_BYTES];
         (void)snprintf(text, sizeof text, HEAD "\"next_at\":\"1970-01-01T00:00:01%s\"}}", rows[i].suffix);
@@ -126,7 +126,7 @@ int main(void)
         cmocka_unit_test(every_member_is_written_back),
         cmocka_unit_test(invalid_members_are_ignored),
         cmocka_unit_test(long_record_loses_details_in_order),
-        cmocka_unit_test(milliseconds_require_three_digits),
+        cmocka_unit_test(times_are_read_as_rfc_3339),
         cmocka_unit_test(truncation_keeps_every_whole_character),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -78,35 +78,11 @@ static void pauses_grow_and_differ_and_obey(void **state)
     assert_int_equal(kube_retry_after_us(INT64_MAX), 60000000);
 }
 
-static void times_are_read_and_written(void **state)
+static void times_are_written_with_microseconds(void **state)
 {
-    static const struct {
-        const char *text;
-        int64_t us;
-    } rows[] = {{"1970-01-01T00:00:00Z", 0},
-                {"1970-01-01T00:00:01.5Z", 1500000},
-                {"1970-01-01T01:00:00.000001+01:00", 1},
-                {"2026-11-24T13:10:09.123456789Z", 1795525809123456}};
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct wall t;
-        assert_true(kube_time_parse(str_of(rows[i].text), &t));
-        assert_int_equal(t.us, rows[i].us);
-    }
     char text[KUBE_TIME_BYTES];
     kube_time_format((struct wall){1795525809123456}, text);
     assert_string_equal(text, "2026-11-24T13:10:09.123456Z");
-    static const char *const wrong[] = {"",
-                                        "2026-11-24",
-                                        "2026-11-24T13:10:09",
-                                        "2026-13-24T13:10:09Z",
-                                        "2026-11-24T25:10:09Z",
-                                        "2026-11-24T13:10:09+1:00",
-                                        "2026-11-24T13:10:09Zx",
-                                        "-026-11-24T13:10:09Z"};
-    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        struct wall t;
-        assert_false(kube_time_parse(str_of(wrong[i]), &t));
-    }
 }
 
 static enum err plugin(const char *json, struct kube_plugin_output *out, struct error *error)
@@ -158,7 +134,7 @@ int main(void)
         cmocka_unit_test(the_servers_words_are_kept_but_printable),
         cmocka_unit_test(a_denial_is_classified_by_its_message),
         cmocka_unit_test(pauses_grow_and_differ_and_obey),
-        cmocka_unit_test(times_are_read_and_written),
+        cmocka_unit_test(times_are_written_with_microseconds),
         cmocka_unit_test(a_plugins_answer_is_read),
         cmocka_unit_test(a_plugins_nonsense_is_refused),
     };
