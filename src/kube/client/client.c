@@ -168,10 +168,7 @@ static enum err write_ca_file(struct kube *kube, struct error *error)
 
 static enum err set_up_curl(struct kube *kube, struct error *error)
 {
-    enum err err = libcurl_load(error);
-    if (err == EA_OK) {
-        err = write_ca_file(kube, error);
-    }
+    enum err err = write_ca_file(kube, error);
     if (err != EA_OK) {
         return err;
     }
@@ -223,6 +220,9 @@ enum err kube_open(struct kube **out, const struct kube_options *options, struct
     kube->backoff.enabled = options->shares_backoff;
     kube->user_agent = mem_text(str_of(options->user_agent != NULL ? options->user_agent : "election-agent"));
     enum err err = kube_access_load(&kube->access, options, error);
+    if (err == EA_OK) {
+        err = libcurl_load(error);
+    }
     if (err == EA_OK) {
         err = kube_resolver_init(kube, options, error);
     }
