@@ -33,7 +33,7 @@ build_go() {
     mkdir -p "$dir" "$work/zip/$module@v$version"
     cp -r . "$work/zip/$module@v$version"
     # `go get` reads the go.mod of the version that a program requires before it can upgrade it.
-    # go.sum has that file's checksum. Every earlier release has this text.
+    # go.sum has that file's checksum. Each release in the changelog has this text.
     sed -n 's/^## \([0-9][0-9.]*\).*/\1/p' "$root/CHANGELOG.md" | while read -r released; do
         printf 'module %s\n\ngo 1.21\n' "$module" >"$dir/v$released.mod"
     done

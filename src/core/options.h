@@ -30,8 +30,9 @@ static inline bool election_options_are_set(const struct election_options *optio
  * Formats the options for storage, as three numbers in the order of the struct: "2000 5000 0". Returns the
  * length without the terminator.
  *
- * This format is closed. Released programs reject a fourth number: on PostgreSQL they report a damaged row, and
- * on Kubernetes they drop all options. Store a new option in a field or annotation of its own.
+ * This stored format is closed. The parser rejects a fourth number, so after a rollback PostgreSQL would report
+ * a damaged row, and Kubernetes would drop all options.
+ * Store a new option in a field or annotation of its own.
  */
 #define ELECTION_OPTIONS_TEXT_BYTES 36
 size_t election_options_format(const struct election_options *options, char out[ELECTION_OPTIONS_TEXT_BYTES]);

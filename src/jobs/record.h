@@ -10,8 +10,8 @@
  *            "duration_ms":…,"error":…}
  *
  * The first four members describe the last successful run. They are absent until the job has succeeded.
- * Older electctl releases treat any top-level "invoked_at" as a success. Every release ignores the members
- * that it does not know, and drops them when it writes the record.
+ * The first format has only those members. A rare job's record can keep its format long after an upgrade.
+ * Every release ignores the members that it does not know, and drops them when it writes the record.
  *
  * Records are plain values that the caller owns. Any thread can use these functions.
  */
@@ -41,7 +41,7 @@ enum job_result {
     JOB_RESULT_LOST,    /* the lease ended and no result was recorded; see job_attempt_result() */
 };
 
-/* Releases before 0.4.0 record no runner. They ignore pauses and requests. */
+/* A record from before 0.4.0 has no runner, so the effect of a pause or request is unknown. */
 enum job_runner { JOB_RUNNER_UNKNOWN, JOB_RUNNER_SERVICE, JOB_RUNNER_COMMAND };
 
 /*
@@ -75,7 +75,7 @@ struct job_attempt {
 
 /*
  * What follows unless the attempt succeeds. It is only displayed, because each runner applies its own limit and
- * backoff. Releases before 0.5.0 record neither member.
+ * backoff. A record from before 0.5.0 has neither member.
  */
 struct job_retry {
     struct wall at;        /* the earliest retry */
@@ -85,9 +85,9 @@ struct job_retry {
 struct job_record {
     struct job_success success;
     struct job_attempt attempt;
-    /* A cron expression, or a text such as "once per 1d". Empty if an older electctl wrote the record. */
+    /* A cron expression, or a text such as "once per 1d". Empty in the first format. */
     char schedule[JOB_SCHEDULE_BYTES];
-    struct wall due; /* the job is overdue after this time; 0 if an older electctl wrote the record */
+    struct wall due; /* the job is overdue after this time; 0 in the first format */
     bool forgotten;  /* set by `electctl jobs forget`; lists and metrics omit the job */
     enum job_runner runner;
     struct wall next;         /* the next scheduled time, as of the runner's last write */

@@ -90,7 +90,7 @@ enum job_state job_state(const struct job_record *record, bool has_leader, struc
         return JOB_FAILED;
     }
     /*
-     * Older electctl releases do not record attempts, so `result` is JOB_RESULT_NONE. Such a job counts as
+     * The first format of the record has no attempts, so `result` is JOB_RESULT_NONE. Such a job counts as
      * running while its election has a leader.
      */
     return result == JOB_RESULT_RUNNING || (result == JOB_RESULT_NONE && has_leader) ? JOB_RUNNING : JOB_OK;

@@ -85,8 +85,8 @@ void kube_lease_protect_holder(struct kube_lease *lease)
 }
 
 /*
- * Reads the duration and time of our last renewal. Returns false if there is none, which is also the case
- * after a release by an older program that left HOLDER_ANNOTATION in place.
+ * Reads the duration and time of our last renewal. Returns false if there is none. A stored Lease can have
+ * HOLDER_ANNOTATION without MARGIN_ANNOTATION.
  */
 static bool read_last_renewal(const struct kube_lease *lease, uint64_t *duration_s, struct wall *renewed)
 {

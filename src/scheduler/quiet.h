@@ -21,7 +21,7 @@ struct quiet_lease {
     int32_t priority; /* The leader's. */
     struct mono reported_at;
     struct mono refresh_at;
-    /* False after a poll. The agent of an older release polls, but does not report later changes. */
+    /* False after a poll, which makes no waiter quiet. */
     bool is_settled;
     unsigned repetitions; /* How many more renewals must repeat a changed priority. */
     /*

@@ -96,7 +96,7 @@ export function parseRecord(text: string): JobRecord {
   if (success.invokedAt && !success.finishedAt) invalid('finished_at')
   if (success.finishedAt && !success.invokedAt) invalid('invoked_at')
   const dueAt = timeOf(job, 'due_at')
-  if (!dueAt && !success.invokedAt) invalid('due_at') // an older electctl stores only the success
+  if (!dueAt && !success.invokedAt) invalid('due_at') // the first format has only the success
   return {
     schedule: stringOf(job, 'schedule'),
     dueAt,

@@ -155,7 +155,7 @@ static bool verify_job(struct pause_lease *lease, const struct ctl_response *res
     const struct job_attempt *attempt = &lease->record.attempt;
     struct wall before = attempt->started;
     bool has_record = job_record_parse(str_of(response_text(response, "value")), &lease->record);
-    /* Runners before 0.4.0 may not record their attempts. */
+    /* A record without a runner may lack its attempts. */
     bool is_unchanged =
         has_record && lease->record.runner != JOB_RUNNER_UNKNOWN && attempt->started.us == before.us;
     lease->may_have_run = lease->may_have_run || (lease->is_relied_on && !is_unchanged);

@@ -4,8 +4,8 @@
  * stored in the database header. The ceiling is minutes ahead of the clock, so tokens then jump forward.
  *
  * The lock file is never synced to disk. A record in it is therefore trusted only under two conditions: the
- * host has not rebooted, and the record has the same ceiling as the database. A power failure, a restored
- * backup or a run of an older agent breaks one of these conditions.
+ * host has not rebooted, and the record has the same ceiling as the database. A power failure or a restored
+ * backup breaks one of these conditions.
  *
  * The lock file and the database cannot be updated together atomically. The lock file therefore holds two
  * records, one with the old ceiling and one with the new.

@@ -209,7 +209,7 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
     r->duration_ms = get_number(json_object_get(doc, "duration"), DURATION_MAX, &ok);
     const json_t *terms = json_object_get(doc, "terms");
     for (size_t i = 0; i < CAS_TERMS_KEPT; i++) {
-        /* Earlier releases store only the longest term, not the array of recent terms. */
+        /* The first format has only the longest term, not the array of recent terms. */
         const json_t *term = terms != NULL ? json_array_get(terms, i) : json_object_get(doc, "longest");
         r->terms_ms[i] = (int32_t)get_number(term, INT32_MAX, &ok);
     }

@@ -87,7 +87,7 @@ def parse_record(text: str) -> Record:
     if bool(success.invoked_at) != bool(success.finished_at):
         raise _invalid("finished_at" if success.invoked_at else "invoked_at")
     due_at = _time(job, "due_at")
-    if not due_at and not success.invoked_at:  # an older electctl stores only the success
+    if not due_at and not success.invoked_at:  # the first format has only the success
         raise _invalid("due_at")
     return Record(
         schedule=_member(job, "schedule", str),

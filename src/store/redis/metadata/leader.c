@@ -2,7 +2,7 @@
  * Stores and reads the metadata that a leader attaches to its lease.
  *
  * The metadata is a field of the election's meta key, in the form "TOKEN LEADER\tTEXT". It is not stored in
- * the lease keys, because older agents overwrite those when they renew. A reader first reads the lease, then
+ * the lease keys, whose stored format has no place for it. A reader first reads the lease, then
  * fetches the metadata and the election's options, and caches both for that lease.
  */
 #include <inttypes.h>
@@ -130,7 +130,7 @@ static bool begins_lease(const struct quorum_command *command)
 
 /*
  * Publishes a new leader's metadata just before the leader change itself is published. The metadata needs a
- * separate message, because older agents reject a leader change message that has extra fields.
+ * separate message, because the parser rejects a leader change message that has extra fields.
  */
 void leader_metadata_announce(struct redis_server *server, const struct quorum_command *command)
 {

@@ -21,8 +21,7 @@ struct redis_deployment {
     /*
      * Each server stores which shard it holds, such as "2 of 3", under shard_position_key. With
      * `redis.key_layout: kind`, the value ends in " kind". A process that expects a different shard order or
-     * key layout therefore fails its handshake, even if it is an old release that does not read the stored
-     * layout.
+     * key layout therefore fails its handshake.
      */
     char *shard_position_key;
     char shard_positions[REDIS_SERVERS_MAX][32];

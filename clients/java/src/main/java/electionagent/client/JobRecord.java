@@ -126,7 +126,7 @@ final class JobRecord implements Cloneable {
     boolean succeeded = success.invokedAt != 0;
     check(succeeded == (success.finishedAt != 0), succeeded ? "finished_at" : "invoked_at");
     long dueAt = job.time("due_at");
-    check(dueAt != 0 || succeeded, "due_at"); // an older electctl stores only the success
+    check(dueAt != 0 || succeeded, "due_at"); // the first format has only the success
     var record = new JobRecord();
     record.schedule = job.string("schedule");
     record.dueAt = dueAt;
