@@ -23,7 +23,13 @@
  * Exit statuses of all commands except `run` and `pause`. OUTCOME_NEGATIVE means not elected, no leader, or a failed
  * check.
  */
-enum outcome { OUTCOME_SUCCESS = 0, OUTCOME_NEGATIVE = 1, OUTCOME_USAGE_ERROR = 2, OUTCOME_UNAVAILABLE = 3 };
+enum outcome {
+    OUTCOME_SUCCESS = 0,
+    OUTCOME_NEGATIVE = 1,
+    OUTCOME_USAGE_ERROR = 2,
+    OUTCOME_UNAVAILABLE = 3,
+    OUTCOME_WORK_MAY_RUN = 75
+};
 
 enum output { OUTPUT_TEXT, OUTPUT_JSON };
 

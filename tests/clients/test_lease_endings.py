@@ -299,7 +299,7 @@ def forced_resignation(scene: Scene) -> None:
 def drain_timeout(scene: Scene) -> None:
     scene.start()
     commands = scene.elect("step-down", "--drain=1s")
-    assert [command.ended(60) for command in commands] == [0] * len(commands)
+    assert 75 in [command.ended(60) for command in commands]
 
 
 def overlong_stop(scene: Scene) -> None:

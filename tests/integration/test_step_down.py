@@ -111,7 +111,7 @@ def test_the_lease_lasts_for_a_drain_that_is_longer_than_the_term(pair, resigns)
     if resigns:
         finish_step_down(here, token, command)
     eventually(other.done, "the successor")
-    assert other.result()[1]["elected"] and command.result()[0] == 0
+    assert other.result()[1]["elected"] and command.result()[0] == (0 if resigns else 75)
     assert ("its work may still be running" in command.result()[2]) != resigns
 
 
