@@ -338,7 +338,7 @@ ENDINGS = [
     Ending(late_resignation, THROUGH_AGENTS),
     Ending(crash),
     Ending(freeze, limit="The leader is paused, or its write is delayed, past the lease deadline"),
-    Ending(forced_resignation, limit="A handover without drain, or a resignation on the leader's behalf"),
+    Ending(forced_resignation, limit="or a resignation on the leader's behalf"),
     Ending(drain_timeout, limit="outlasts the rest of its lease after a failed renewal, or the drain timeout of a handover"),
     Ending(overlong_stop, C_CLIENTS, limit="`on_start` takes longer to return than both `lease_ttl_ms` and any drain timeout"),
 ]

@@ -185,24 +185,24 @@ def test_a_handover_finds_a_candidate_by_its_name_without_the_suffix(pair):
     assert campaign(first, "job", "web-1.0123456789ab", LONG)[1]["elected"]
     with hold(second, "web-2.95e8bfe9042c"), hold(second, "web-2.example.0123456789ab"):
         wait_for(lambda: len(candidates(info(first))) == 3, "the candidates")
-        assert Electctl(first).run("elect", "handover", "job", "web-2", "30s", "--from", "web-1")[::2] == (YES, "")
+        assert Electctl(first).run("elect", "handover", "job", "web-2", "30s", "--from", "web-1", "--drain=0")[::2] == (YES, "")
         assert leader_of(second, "job") == "web-2.95e8bfe9042c"
 
 
 def test_a_handover_to_an_ambiguous_or_unknown_name_lists_the_choices(agent):
     electctl = Electctl(agent)
     assert campaign(agent, "job", "old", LONG)[1]["elected"]
-    assert electctl.run("elect", "handover", "job", "web-1", "30s")[::2] == (YES, "")  # no candidate waits
+    assert electctl.run("elect", "handover", "job", "web-1", "30s", "--drain=0")[::2] == (YES, "")  # no candidate waits
     with hold(agent, "web-2.aaaaaaaaaaaa"), hold(agent, "web-2.bbbbbbbbbbbb"):
         wait_for(lambda: {"web-2.aaaaaaaaaaaa", "web-2.bbbbbbbbbbbb"} <= candidates(info(agent)), "the candidates")
         status, _, err = electctl.run("elect", "handover", "job", "web-2", "30s")
         assert status == WRONG_USE and "ambiguous" in err and "web-2.aaaaaaaaaaaa" in err and "web-2.bbbbbbbbbbbb" in err
         assert leader_of(agent, "job") == "web-1"
-        status, _, err = electctl.run("elect", "handover", "job", "web-3", "30s")
+        status, _, err = electctl.run("elect", "handover", "job", "web-3", "30s", "--drain=0")
         assert status == YES and '"web-3" is not a live candidate' in err and "web-2.aaaaaaaaaaaa" in err
 
 
-@pytest.mark.parametrize("command, advice", [(["handover", "job", "b", "30s"], "--drain"), (["resign", "job", "a"], "step-down")])
+@pytest.mark.parametrize("command, advice", [(["handover", "job", "b", "30s", "--drain=0"], "--drain"), (["resign", "job", "a"], "step-down")])
 def test_an_operator_is_warned_of_a_possible_overlap(agent, command, advice):
     assert campaign(agent, "job", "a", LONG)[1]["elected"]
     terminal = Terminal(BUILD / "electctl", "--host", Electctl(agent).host, "elect", *command)

@@ -49,7 +49,7 @@ def test_target_of_a_handover_logs_its_lease(redis, start, clock):  # noqa: F811
     assert Electctl().run("elect", "handover", "job", "a", "1m", "--store", redis.url)[0] == YES
     waiting = clock.background(command.call, "POST", "/election/job", {"candidate": "b", "term": 15000, "wait": 30000})
     command.wait_for(lambda: '"b"' in command.call("GET", "/elections/default/job")[1], "the candidate")
-    assert Electctl().run("elect", "handover", "job", "b", "1m", "--store", redis.url)[0] == YES
+    assert Electctl().run("elect", "handover", "job", "b", "1m", "--drain=0", "--store", redis.url)[0] == YES
     assert json.loads(waiting.result()[1])["elected"]
     assert command.wait_for(lambda: changes(command.log), "the line") == [("job", "handed_over", "b", None)]
 

@@ -147,7 +147,7 @@ def test_handover_back_ignores_the_name_of_an_earlier_leadership(pair, ending):
     for turn in range(1, 4):
         if ending == "resignation":
             assert resign(agent, "job", leader)[0] == 200
-        assert electctl.run("elect", "handover", "job", "web-2", "10m")[0] == YES
+        assert electctl.run("elect", "handover", "job", "web-2", "10m", "--drain=0")[0] == YES
         leader = f"web-1.{turn:012}"
         assert not campaign(agent, "job", leader, LONG)[1]["elected"]
         eventually(lambda: leader in candidates(info(agent)), "the new name")
@@ -168,7 +168,7 @@ def test_handover_after_a_restart_selects_the_new_process(pair, clock):
 
 def test_former_leader_that_campaigns_again_is_still_ambiguous(agent, clock):
     assert campaign(agent, "job", "web-1.aaaaaaaaaaaa", LONG)[1]["elected"]
-    assert Electctl(agent).run("elect", "handover", "job", "web-2", "10m")[0] == YES
+    assert Electctl(agent).run("elect", "handover", "job", "web-2", "10m", "--drain=0")[0] == YES
     clock.advance(1)
     with hold(agent, "web-1.aaaaaaaaaaaa") as first, hold(agent, "web-1.bbbbbbbbbbbb") as second:
         wait_for(lambda: first.told and second.told, "both candidates")

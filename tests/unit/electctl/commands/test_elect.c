@@ -94,7 +94,7 @@ static void a_pause_that_came_out_short_is_renewed(void **state)
         {PAUSE, {B_LEADS(590000), "PUT -> " LEFT(590000), "PATCH -> " LEFT(600000)}, 0, "*for 10 min*"},
         {PAUSE, {B_LEADS(590000), "PUT -> " LEFT(590000), "PATCH -> " HELD}, 1, "electctl: held\n"},
         {PAUSE, {INFO B_IS_LIVE, "PUT -> " LEFT(4000)}, 0, "b leads now*"},
-        {"elect handover e b 10m", {INFO LEASE, "PUT -> " LEFT(4000)}, 0, "b leads now*"},
+        {"elect handover e b 10m --drain 0", {INFO LEASE, "PUT -> " LEFT(4000)}, 0, "b leads now*"},
     };
     script_check(rows, ARRAY_LENGTH(rows));
 }
@@ -112,13 +112,30 @@ static void a_handover_warns_if_it_did_not_have_the_requested_effect(void **stat
         {PAUSE " -o json", {INFO LEASE, GRANTED, EVENT("expired", 8)}, 75, "{*'warning':'*expired*"},
         {PAUSE, {INFO LEASE, GRANTED, INFO UNAVAILABLE}, 75, "b leads*warning: cannot read*"},
         {PAUSE, {INFO NOT_FOUND, GRANTED}, 0, "b leads*warning: the election was unknown*"},
-        {"elect handover e c 1s", {B_LEADS(61000), GRANTED}, 0, "c leads now, token 9\n"},
-        {"elect handover e c 1s", {B_LEADS(61001), GRANTED}, 0, "c leads*warning: *elect resign*"},
+        {"elect handover e c 1s --drain 0", {B_LEADS(61000), GRANTED}, 0, "c leads now, token 9\n"},
+        {"elect handover e c 1s --drain 0", {B_LEADS(61001), GRANTED}, 0, "c leads*warning: *elect resign*"},
         {"elect step-down e -o json",
          {GET LEASE, PROBE NOT_FOUND, GRANTED, EVENT("expired", 7), "DELETE -> 200 {}"},
          75,
          "{'previous':*'warning':'*expired*waiting for 'a.*",
          true},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+#define A_LEADS(ms) INFO "200 {'leader':'a.0123456789ab','token':'7','expires_in':" #ms "}"
+#define DRAINED(ms) "PUT *'drain':" #ms "} -> 200 {'token':'9'}"
+#define UNDRAINED   "PUT *'term':30000} -> 200 {'token':'9'}"
+
+static void a_handover_drains_by_default_if_the_leader_may_be_working(void **state)
+{
+    static const struct script_row rows[] = {
+        {"elect handover e c 30s", {A_LEADS(600000), DRAINED(10000), STOPPED}, 0, "c leads now, token 9\n"},
+        {"elect handover e c 3s", {A_LEADS(1000), DRAINED(3000), STOPPED}, 0, "c leads now, token 9\n"},
+        {"elect handover e c 30s", {A_LEADS(1000), DRAINED(10000), EVENT("expired", 7)}, 75, "*warning*"},
+        {"elect handover e c 30s", {B_LEADS(120000), DRAINED(10000), EVENT("expired", 7)}, 0, "*warning*"},
+        {"elect handover e c 30s", {B_LEADS(120001), UNDRAINED}, 0, "c leads*elect resign*"},
+        {"elect handover e c 30s", {INFO UNAVAILABLE, DRAINED(10000)}, 0, "c leads now, token 9\n"},
     };
     script_check(rows, ARRAY_LENGTH(rows));
 }
@@ -130,7 +147,7 @@ static void a_terminal_is_warned_if_two_leaders_can_overlap(void **state)
         {"elect resign e a", {"DELETE -> 200 {}"}, 0, "a has resigned\n", false},
         {"elect resign e a --token 7", {"DELETE *'token':'7' -> 200 {}"}, 0, "a has resigned\n", true},
         {"elect resign e a", {"DELETE -> " NOT_FOUND}, 1, "electctl: not found\n", true},
-        {"elect handover e b 1s",
+        {"elect handover e b 1s --drain 0",
          {INFO LEASE, "PUT -> " LEASE},
          0,
          "b leads now, token 7\n*warning: *--drain*",
@@ -146,7 +163,11 @@ static void a_terminal_is_warned_if_two_leaders_can_overlap(void **state)
          0,
          "b leads now, token 7\n",
          true},
-        {"elect handover e b 1s", {INFO LEASE, "PUT -> " UNAVAILABLE}, 3, "electctl: no quorum\n", true},
+        {"elect handover e b 1s --drain 0",
+         {INFO LEASE, "PUT -> " UNAVAILABLE},
+         3,
+         "electctl: no quorum\n",
+         true},
     };
     script_check(rows, ARRAY_LENGTH(rows));
 }
@@ -155,7 +176,7 @@ static void a_handover_keeps_its_condition(void **state)
 {
     static const struct script_row rows[] = {
         {"elect handover e b 1s --from a",
-         {INFO LEASE, "PUT *'from':'a.0123456789abcdef' -> " LEASE},
+         {INFO LEASE, "PUT *'from':'a.0123456789abcdef' -> " LEASE, STOPPED},
          0,
          "b leads now*"},
         {"elect handover e b 1s --from c",
@@ -210,6 +231,7 @@ int main(void)
         cmocka_unit_test(a_renewal_or_resignation_reports_its_result),
         cmocka_unit_test(a_pause_that_came_out_short_is_renewed),
         cmocka_unit_test(a_handover_warns_if_it_did_not_have_the_requested_effect),
+        cmocka_unit_test(a_handover_drains_by_default_if_the_leader_may_be_working),
         cmocka_unit_test(a_terminal_is_warned_if_two_leaders_can_overlap),
         cmocka_unit_test(a_handover_keeps_its_condition),
         cmocka_unit_test(a_step_down_stops_at_the_first_failure),

@@ -135,11 +135,14 @@ static void an_invalid_request_does_not_reach_the_store(void **state)
 {
     static const struct script_row rows[] = {
         {"elect handover e b 99ms" STORE, {OPEN, "info -> a"}, 2, "*must be between*"},
-        {"elect handover e b 100ms" STORE,
+        {"elect handover e b 100ms --drain 0" STORE,
          {OPEN, "info -> a", "handover -> b", TAKE_OVER},
          0,
          "b leads now*"},
-        {"elect handover e b 1h" STORE, {OPEN, "info -> a", "handover -> fails"}, 3, "*store unavailable\n"},
+        {"elect handover e b 1h --drain 0" STORE,
+         {OPEN, "info -> a", "handover -> fails"},
+         3,
+         "*store unavailable\n"},
         {"elect handover e b 3600001" STORE, {OPEN, "info -> a"}, 2, "*must be between*"},
         {"elect handover e \t 1s --from a" STORE, {OPEN, "info -> a"}, 2, "electctl: leader*"},
         {"elect resign e a --token 9007199254740992" STORE, {OPEN}, 2, "*must be below*"},
