@@ -131,12 +131,13 @@ def test_close_abandons_a_slow_on_start_and_leaves_the_lease_to_expire(election,
 
 
 @any_strategy
-def test_a_slow_on_stop_delays_the_successor_by_a_second(election, gate):
-    a, b = election.leader(stop_gate=gate), election.waiter()
+def test_a_slow_on_stop_keeps_the_lease_for_a_term_and_then_sees_the_successor(election, gate):
+    a, b = election.leader(stop_gate=gate, ttl=TTL), election.waiter(ttl=TTL)
     asked = boot_us()
     a.tell("down")
     a.wait("stop ")
-    assert b.advance_to("start", seconds=5)[1] >= asked + 1_000_000
+    assert b.advance_to("start", seconds=3 * TTL_S)[1] >= asked + TTL_S * 1_000_000
+    a.advance_to("change b", seconds=TTL_S)
     assert a.wait("log 2 election: stop_late") and a.find("stopped") is None
 
 

@@ -20,5 +20,6 @@ void failover_check_recovery(struct failover *f, struct mono now);
 void failover_update_deferral(struct failover *f, bool has_leader, struct mono now);
 bool failover_defer_campaign(struct failover *f, struct mono now);
 bool failover_has_release(const struct failover *f);
+void failover_begin_release(struct failover *f, uint64_t token, uint64_t campaign_id, struct mono at);
 void failover_on_agent_exiting(struct failover *f, struct mono now);
 void failover_preempt(struct failover *f, const char *successor, struct mono now);

@@ -102,8 +102,9 @@ static void claim_and_stop_late(struct failover *f, struct mono *now)
              (struct failover_response){.leader = "me", .successor = SUCCESSOR_EXITING});
     failover_on_start_returned(f, 0, *now);
     *now = mono_add_ms(*now, FAILOVER_STOP_MS);
-    exchange(f, now, FAILOVER_RESIGN, (struct failover_response){.outcome = FAILOVER_OK});
+    failover_tick(f, *now);
     failover_on_stop_returned(f, *now);
+    exchange(f, now, FAILOVER_RESIGN, (struct failover_response){.outcome = FAILOVER_OK});
 }
 
 const struct history histories[] = {

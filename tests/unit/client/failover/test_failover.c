@@ -293,7 +293,7 @@ static void a_failing_on_start_resigns_and_stands_again_after_a_tick(void **stat
     assert_in_range(mono_sub(s.now, before), 500 * MS, 1200 * MS);
 }
 
-static void on_stop_has_a_second_and_then_the_lease_is_given_without_it(void **state)
+static void a_late_on_stop_is_reported_and_keeps_the_lease(void **state)
 {
     struct scene s;
     init(&s, ELECTION_RACE, 1);
@@ -302,19 +302,13 @@ static void on_stop_has_a_second_and_then_the_lease_is_given_without_it(void **s
     assert_int_equal(s.stops, 0);
     failover_step_down(&s.f, s.now);
     struct mono before = s.now;
-    while (until_question(&s) == FAILOVER_RENEW) {
+    while (mono_sub(s.now, before) < 2000 * MS) {
+        assert_int_equal(until_question(&s), FAILOVER_RENEW);
         answer(&s, FAILOVER_OK, "me", 11);
     }
-    assert_int_equal(s.question.op, FAILOVER_RESIGN);
-    assert_int_equal(mono_sub(s.now, before), 1000 * MS);
     assert_true(noted(&s, ELECTION_ACT_STOP_LATE));
-    answer(&s, FAILOVER_OK, "", 0);
-    for (unsigned i = 0; i < 20; i++) { /* it does not stand while on_stop runs */
-        assert_int_equal(until_question(&s), FAILOVER_READ);
-        answer(&s, FAILOVER_LOST, "", 0);
-    }
     failover_on_stop_returned(&s.f, s.now);
-    assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
+    assert_int_equal(until_question(&s), FAILOVER_RESIGN);
 }
 
 static void after_a_step_down_others_come_first(void **state)
@@ -1112,7 +1106,7 @@ int main(void)
         cmocka_unit_test(without_a_renewal_for_max_drift_it_steps_down),
         cmocka_unit_test(a_lost_lease_ends_it_at_once_and_is_not_resigned),
         cmocka_unit_test(a_failing_on_start_resigns_and_stands_again_after_a_tick),
-        cmocka_unit_test(on_stop_has_a_second_and_then_the_lease_is_given_without_it),
+        cmocka_unit_test(a_late_on_stop_is_reported_and_keeps_the_lease),
         cmocka_unit_test(after_a_step_down_others_come_first),
         cmocka_unit_test(the_lease_is_kept_while_on_start_ends_but_not_for_ever),
         cmocka_unit_test(a_leader_hands_over_to_a_more_wanted_node_after_its_work_has_ended),
