@@ -136,14 +136,22 @@ def test_events_come_at_once_and_who_leaves_is_forgotten(proxy, agent):
     wait_for(lambda: agent.metric("election_agent_requests_in_flight", action="campaign") == 0, "the candidate to be forgotten")
 
 
-def test_who_closes_a_held_stream_is_replaced_at_once(proxy):
+def test_who_closes_a_held_stream_with_fast_release_is_replaced_at_once(proxy):
     def hold(candidate):
         """Without a body, because a proxy on a busy machine can miss the delay of the next test."""
-        return Events(proxy, f"/election/default/job/hold?candidate={candidate}&term=60000", "-X", "POST")
+        return Events(proxy, f"/election/default/job/hold?candidate={candidate}&term=60000&fast_release=true", "-X", "POST")
 
     with hold("a").wait("elected a") as first, hold("b").wait("standing a") as second:
         first.process.send_signal(signal.SIGINT)
         second.wait("standing a", "elected b")
+
+
+def test_a_close_by_the_proxy_keeps_the_lease_of_a_plain_hold(proxy, agent):
+    """The agent cannot tell this close from that of a reload."""
+    with Events(proxy, "/election/default/job/hold?candidate=a&term=60000", "-X", "POST").wait("elected a") as stream:
+        stream.process.send_signal(signal.SIGINT)
+        wait_for(lambda: agent.metric("election_agent_streams", type="hold") == 0, "the stream to end")
+    assert agent.json("GET", "/election/job")[0] == 200
 
 
 def test_a_held_stream_does_not_start_immediately(agents):
