@@ -8,7 +8,8 @@ import pytest
 
 from harness.agent import BUILD, Agent, wait_for
 from harness.electctl import Electctl
-from harness.holders import Obedient
+from harness.events import Events
+from harness.holders import Holder, Obedient
 from harness.pairs import LONG, elapse, eventually, now, on_redis, pair, postgres_for, quick_on_one_agent  # noqa: F401
 from harness.previous import ROOT, released
 from harness.program import Program
@@ -207,3 +208,19 @@ def test_the_work_moves_between_replicas_under_exec(request):
         assert elect("step-down")[0] == 0
         wait_for(lambda: len(log) > done, "the successor")
         assert log[done] is not log[done - 1]
+
+
+@pytest.mark.parametrize("protocol", ["grpc", "http"])
+@pytest.mark.parametrize("command", [["step-down", "job"], ["handover", "job", OTHER, "30s"]], ids=["step-down", "handover"])
+def test_a_hold_that_ignores_its_drain_fails_the_command(request, pair, protocol, command):
+    here, there = pair
+    if protocol == "grpc":
+        leader = Holder(here, LEADER, 15000)
+        leader.wait("elected")
+    else:
+        leader = Events(here, f"/election/default/job/hold?candidate={LEADER}&term=15000", "-X", "POST").wait(f"elected {LEADER}")
+    other = start_waiting(there, OTHER)
+    request.addfinalizer(leader.vanish if protocol == "grpc" else leader.close)
+    status, _, err = Electctl(there).run("elect", *command, "--drain=2s", advance=40)
+    assert status == 75 and "its work may still be running" in err
+    assert eventually(other.done, "the successor") and other.result()[1]["elected"]

@@ -123,6 +123,7 @@ struct hold_session {
     bool is_busy;
     bool owes_reply; /* True if the reply to the last heartbeat is waiting for a renewal to complete. */
     bool has_retried_pass;
+    uint8_t drain_code; /* The enum hold_code of the last drain. */
     bool fast_release;
     char texts[]; /* Holds the null-terminated strings of waiter.candidacy and `metadata`. */
 };
