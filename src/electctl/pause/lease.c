@@ -230,6 +230,7 @@ void pause_lease_on_response(struct pause_lease *lease, const struct ctl_respons
         break;
     case PAUSE_VERIFY:
         if (err == EA_OK || (err == EA_NOT_FOUND && lease->is_job)) {
+            lease->held_since = lease->verified_token == 0 ? wall : lease->held_since;
             on_verified(lease, response, now);
         } else {
             lease->step = PAUSE_CAMPAIGN; /* which renews the lease */
@@ -261,12 +262,15 @@ void pause_lease_on_response(struct pause_lease *lease, const struct ctl_respons
     }
 }
 
-/* Like the end of a stored pause, this gives a delayed run time to finish before the job is overdue. */
+/*
+ * Like the end of a stored pause, this gives a delayed run time to finish before the job is overdue. A job that was
+ * overdue before the pause stays so.
+ */
 static bool should_record(const struct pause_lease *lease, struct wall now)
 {
     const struct job_record *record = &lease->record;
     return lease->is_relied_on && record->runner != JOB_RUNNER_UNKNOWN && !job_is_paused(record, now) &&
-           record->next.us <= now.us;
+           record->next.us <= now.us && job_state(record, false, lease->held_since) != JOB_OVERDUE;
 }
 
 void pause_lease_release(struct pause_lease *lease, struct mono now, struct wall wall)

@@ -40,6 +40,7 @@ struct pause_lease {
     struct mono due; /* when to send the step's request */
     uint64_t token;  /* of the last lease that the pause has won, or 0 */
     uint64_t verified_token;
+    struct wall held_since; /* when the first lease was verified */
     uint64_t past;
     struct mono valid_until;
     char leader[NAME_BYTES_MAX + 1]; /* the other candidate that the last campaign found, or "" */

@@ -28,7 +28,7 @@ struct scripted_step {
     STEP(INFO, OK, "{'events':[{'action':'" action "','leader':'a','token':'" #token "'}]}")
 #define PAUSED WON(9), HISTORY("elected", 9), START
 #define RECORD(members) \
-    STEP(GET_CHECKPOINT, OK, "{'value':'{`job`:{`due_at`:`2026-01-01T00:00:00Z`" members "}}'}")
+    STEP(GET_CHECKPOINT, OK, "{'value':'{`job`:{`due_at`:`2027-01-15T08:00:00Z`" members "}}'}")
 #define SERVICE         ",`runner`:`service`"
 #define ATTEMPT(result) ",`attempt`:{`result`:`" result "`,`started_at`:`2026-01-01T00:00:00Z`}"
 #define FUTURE(member)  ",`" member "`:`2040-01-01T00:00:00Z`"
@@ -166,6 +166,7 @@ static void a_job_finishes_and_keeps_its_own_pause(void **state)
         {{WON(9), RECORD(SERVICE), START, ENDED, WON(10), RECORD(SERVICE ATTEMPT("failed"))}, HELD | RAN},
         {{WON(9), RECORD(SERVICE), START, RELEASE, STEP(SET_CHECKPOINT, UNAVAILABLE, "{}"), RESIGNED}, DONE},
         {{WON(9), RECORD(SERVICE), RELEASE, RESIGNED}, DONE},
+        {{WON(9), RECORD(SERVICE ",`due_at`:`2027-01-15T07:59:59Z`"), START, RELEASE, RESIGNED}, DONE},
         {{WON(9), RECORD(""), START, RELEASE, RESIGNED}, DONE},
         {{WON(9), RECORD(SERVICE FUTURE("next_at")), START, RELEASE, RESIGNED}, DONE},
         {{WON(9), RECORD(SERVICE FUTURE("paused_until")), START, RELEASE, RESIGNED}, DONE},
