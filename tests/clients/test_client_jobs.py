@@ -440,7 +440,20 @@ def test_forget_allows_new_attempts_but_does_not_repeat_a_success(bare_rig, star
         assert Electctl(agent).run("jobs", "forget", job)[0] == 0
     fixed = start("a").add("done", slot.schedule).add("report", slot.schedule, attempts=1).supervise()
     has_result(agent, "succeeded", 0, 1)
-    assert completions([fixed]) == [slot.at] and completions([fixed], "done") == [] and list(listed(agent)) == ["report"]
+    assert completions([fixed]) == [slot.at] and completions([fixed], "done") == []
+
+
+@every_language
+def test_a_retired_job_is_listed_and_paused_after_a_deployment(bare_rig, start):
+    agent, slot = bare_rig.agent, Slot(3600)
+    first = start("a").add("report", slot.schedule).supervise()
+    wait_for(lambda: listed(agent), "the registration")
+    completions([first])
+    assert Electctl(agent).run("jobs", "forget", "report")[0] == 0 and not listed(agent)
+    start("a").add("report", slot.schedule).supervise()
+    wait_for(lambda: listed(agent), "the job to be listed again")
+    assert Electctl(agent).run("jobs", "pause", "--all", "--for=1h")[0] == 0
+    assert listed(agent)["report"]["state"] == "paused"
 
 
 @every_language

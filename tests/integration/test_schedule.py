@@ -391,6 +391,30 @@ def test_jobs_fails_for_a_store_that_was_never_used(target):
         assert Electctl().run("run", "job", NOON, *target, "--", "true")[0] == 0
 
 
+@pytest.mark.parametrize("command, status, expected", [("true", 0, "ok"), ("false", 73, "paused")])
+def test_a_retired_job_is_listed_after_an_invocation_that_does_not_start_it(agent, command, status, expected):
+    run_once(agent, "job", NOON, "--", command)
+    if expected == "paused":
+        assert Electctl(agent).run("jobs", "pause", "job", "--for=30d")[0] == YES
+    assert Electctl(agent).run("jobs", "forget", "job")[0] == YES and state(agent) is None
+    assert run_once(agent, "job", NOON, "--", "echo", "ran") == (status, "") and state(agent) == expected
+
+
+def test_a_job_that_was_overdue_before_a_pause_stays_overdue(agent, clock):
+    def run(name, grace):
+        assert Electctl(agent).run("run", name, "--once-per=1m", f"--grace={grace}", "--", "true")[0] == 0
+
+    run("dead", "1s")
+    clock.jump(150)
+    run("delayed", "1s")
+    pause = Program().run(BUILD / "electctl", "--host", agent.url, "pause", "--all", "--term=10m", "--", "sh", "-c", "echo paused; read _",
+                          env=clock.environment(), stdin=subprocess.PIPE)
+    pause.wait_for(lambda: "paused" in pause.output, "the pause")
+    clock.jump(150)
+    pause.write_line("")
+    assert pause.ended() == 0 and (state(agent, "dead"), state(agent, "delayed")) == ("overdue", "ok")
+
+
 def test_job_that_is_forgotten_on_a_quorum_stays_retired(servers, agents):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes, LEASE_MAX_TERM="1h")).start()

@@ -53,6 +53,8 @@ type plan struct {
 	firstDeferredAt, lastDeferredAt millis
 
 	seen attempt // the latest one, in case the record is lost
+
+	wasListed bool // whether it has read a record that was not retired
 }
 
 func newPlan(s *schedule, name string, attempts int, now millis) *plan {
@@ -63,6 +65,11 @@ func (p *plan) decide(stored record, now millis) decision {
 	p.addedAt = min(p.addedAt, now) // the clock may have been set back
 	scheduled := p.latest(now)
 	r := p.registered(stored, scheduled)
+	// A process that starts lists a retired job again. An old replica must not do that.
+	p.wasListed = p.wasListed || !r.forgotten
+	if !p.wasListed {
+		r.forgotten = false
+	}
 	p.requestedAt = r.requestedAt
 	if !p.hasLostAttempt(r.attempt, now) {
 		p.seen = r.attempt

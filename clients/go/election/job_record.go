@@ -31,8 +31,7 @@ func (t millis) format() string {
 	return time.UnixMilli(int64(t)).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// A record is the state of a job, which `electctl run` also stores in the checkpoint. It lacks the
-// member "forgotten", so every write clears that.
+// A record is the state of a job, which `electctl run` also stores in the checkpoint.
 type record struct {
 	schedule string
 	dueAt    millis // the job is overdue after this time; 0 if it is not registered
@@ -47,6 +46,7 @@ type record struct {
 	maxAttempts int64   // for readers: the limit, if the attempt has reached it
 	lastFailure attempt // before the attempt, and only while that has not failed
 	history     string  // a letter for each time that ran before that of the attempt
+	forgotten bool // only read, so every write clears it
 }
 
 // A success has no invokedAt if the job has never succeeded.
@@ -83,6 +83,7 @@ func parseRecord(text string) (r record, err error) {
 	r.runner, r.history = job.text("runner"), job.text("history")
 	r.nextAt, r.requestedAt, r.pausedUntil = job.time("next_at"), job.time("requested_at"), job.time("paused_until")
 	r.retryAt, r.maxAttempts = job.time("retry_at"), job.number("max_attempts")
+	r.forgotten = string(job.members["forgotten"]) == "true"
 	return r, err
 }
 

@@ -49,6 +49,7 @@ export type Decision =
 export class Plan {
   readonly #host: string
   #finished?: number // a scheduled time, in case the record is lost
+  #wasListed = false // whether it has read a record that was not retired
   #requestedAt = 0
   #disruptedAt: number
   #takeoverAt = Infinity
@@ -70,7 +71,10 @@ export class Plan {
   decide(stored: JobRecord | undefined, now: number): Decision {
     this.addedAt = Math.min(this.addedAt, now) // the clock may have been set back
     let scheduled = this.latest(now)
-    const record = this.#registered(stored ?? EMPTY_RECORD, scheduled)
+    let record = this.#registered(stored ?? EMPTY_RECORD, scheduled)
+    // A process that starts lists a retired job again. An old replica must not do that.
+    this.#wasListed ||= !record.forgotten
+    if (!this.#wasListed) record = { ...record, forgotten: false }
     if (!this.#hasLostAttempt(record.attempt, now)) this.#seen = record.attempt
 
     // Only shortly after a scheduled time, so that a process whose own clock is far behind does not

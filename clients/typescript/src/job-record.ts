@@ -27,8 +27,9 @@ export interface Attempt {
   error: string
 }
 
-/** Lacks the member `forgotten`, so every write clears it. */
 export interface JobRecord {
+  /** Only read, so every write clears it. */
+  forgotten?: boolean
   schedule: string
   /** The job is overdue after this time. */
   dueAt: number
@@ -110,6 +111,7 @@ export function parseRecord(text: string): JobRecord {
     maxAttempts: numberOf(job, 'max_attempts'),
     lastFailure: attemptOf(job, 'last_failure'),
     history: stringOf(job, 'history'),
+    ...(job.forgotten === true && { forgotten: true }),
   }
 }
 

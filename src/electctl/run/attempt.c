@@ -94,6 +94,7 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
         return err;
     }
     (void)job_record_parse(str_of(err == EA_OK ? reason : ""), record);
+    attempt->was_listed = attempt->was_listed || !record->forgotten;
     if (is_same_attempt(&record->attempt, &attempt->begun) ||
         is_same_attempt(&record->attempt, &attempt->unstarted)) {
         /*
@@ -140,6 +141,22 @@ static enum err write_record(const struct run_attempt *attempt, int64_t retry_ms
         }
         (void)poll(NULL, 0, RECORD_RETRY_MS);
     }
+}
+
+void attempt_restore(struct run_attempt *attempt, uint64_t token)
+{
+    const struct run_state *run = attempt->leadership->run;
+    enum plan_action action = attempt->decision.action;
+    char reason[ELECTION_TEXT_BYTES];
+    if (attempt->was_listed || (action != PLAN_SKIP && action != PLAN_PAUSED)) {
+        return;
+    }
+    plan_restore(&run->plan, &attempt->record, action == PLAN_SKIP);
+    attempt->token = token;
+    if (write_record(attempt, 0, reason) != EA_OK) {
+        run_log(run, RUN_ALWAYS, "cannot list the retired job \"%s\" again: %s", run->election, reason);
+    }
+    attempt->token = 0; /* no attempt has begun */
 }
 
 static void start_record(struct run_attempt *attempt, uint64_t token, uint32_t number)

@@ -18,6 +18,7 @@ struct run_attempt {
         unstarted; /* an earlier value of `begun` that attempt_read() has found in the record */
     bool has_run;
     bool has_warned;
+    bool was_listed; /* this process has read a record that was not retired */
 };
 
 /*
@@ -25,6 +26,12 @@ struct run_attempt {
  * the decision's warnings, unless an earlier call has logged warnings. Blocks for up to 3 seconds.
  */
 enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+
+/*
+ * Lists a retired job again if this invocation skips it or finds it paused, as a start would. A job that was retired
+ * after the first read stays retired. Blocks for up to 3 seconds.
+ */
+void attempt_restore(struct run_attempt *attempt, uint64_t token);
 
 /* Records the start before the command runs, so that the attempt counts even if this host dies. Blocks for up to 3 seconds. */
 enum err attempt_begin(struct run_attempt *attempt, uint64_t token,

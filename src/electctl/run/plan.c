@@ -264,6 +264,14 @@ static void set_retry(const struct job_plan *plan, struct job_record *record)
     }
 }
 
+void plan_restore(const struct job_plan *plan, struct job_record *record, bool has_succeeded)
+{
+    record->forgotten = false;
+    record->due = has_succeeded ? due_time(plan, &plan->next, 0) : first_due_time(plan);
+    record->next.us = (has_succeeded ? plan->next.at : plan->current.at) * SECOND_US;
+    job_text_set(record->schedule, sizeof record->schedule, plan->text);
+}
+
 void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,
                 struct wall now)
 {

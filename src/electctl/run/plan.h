@@ -74,6 +74,9 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
 /* Returns when a host that has already made an attempt retries the job, or 0 unless the last attempt has failed. */
 struct wall plan_retry_time(const struct job_record *record);
 
+/* Ends the retirement of a job that does not start now. `has_succeeded` refers to the current period. */
+void plan_restore(const struct job_plan *plan, struct job_record *record, bool has_succeeded);
+
 /* Updates the job's record for the start of attempt `number`. */
 void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,
                 struct wall now);

@@ -53,8 +53,6 @@ class Attempt:
 
 @dataclass(frozen=True)
 class Record:
-    """Lacks the member `forgotten`, so every write clears it."""
-
     schedule: str = ""
     due_at: int = 0  # the job is overdue after this time
     success: Success | None = None
@@ -67,6 +65,7 @@ class Record:
     max_attempts: int = 0  # for readers: the limit, if `attempt` has reached it
     last_failure: Attempt | None = None  # before `attempt`, and only while that has not failed
     history: str = ""  # a letter for each time that ran before that of `attempt`
+    forgotten: bool = False  # only read, so every write clears it
 
 
 def parse_record(text: str) -> Record:
@@ -102,6 +101,7 @@ def parse_record(text: str) -> Record:
         max_attempts=_number(job, "max_attempts"),
         last_failure=_parse_attempt(job, "last_failure"),
         history=_member(job, "history", str),
+        forgotten=job.get("forgotten") is True,
     )
 
 

@@ -64,6 +64,7 @@ final class JobPlan {
   private long addedAt;
   private long finished = NEVER; // a scheduled time, in case the record is lost
   private Attempt seen; // the latest one, for the same reason
+  private boolean wasListed; // whether it has read a record that was not retired
   private long requested; // in the last record
   private long disruptedAt;
   private long takeoverAt = NEVER;
@@ -83,6 +84,12 @@ final class JobPlan {
     addedAt = Math.min(addedAt, now); // the clock may have been set back
     long scheduled = latest(now);
     JobRecord record = registered(stored, scheduled);
+    // A process that starts lists a retired job again. An old replica must not do that.
+    wasListed |= !record.forgotten;
+    if (!wasListed) {
+      record = record.copy();
+      record.forgotten = false;
+    }
     if (!hasLostAttempt(record.attempt, now)) {
       seen = record.attempt;
     }

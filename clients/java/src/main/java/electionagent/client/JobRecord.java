@@ -17,8 +17,8 @@ import java.util.regex.Pattern;
 
 /**
  * The record of a job, as {@code electctl run} stores it in the checkpoint. Times are Unix times in
- * milliseconds, and 0 if they are unknown. The success and the attempts can be null. There is no
- * member "forgotten", so every write clears it. Only a new {@link #copy} may be modified.
+ * milliseconds, and 0 if they are unknown. The success and the attempts can be null. Only a new
+ * {@link #copy} may be modified.
  */
 final class JobRecord implements Cloneable {
   static final JobRecord NONE = new JobRecord();
@@ -59,6 +59,7 @@ final class JobRecord implements Cloneable {
   long maxAttempts; // for readers: the limit, if the attempt has reached it
   Attempt lastFailure; // before the attempt, and only while that has not failed
   String history = ""; // a letter for each time that ran before that of the attempt
+  boolean forgotten; // only read, so every write clears it
 
   record Success(long invokedAt, long finishedAt, String host, String candidate) {}
 
@@ -140,6 +141,7 @@ final class JobRecord implements Cloneable {
     record.maxAttempts = job.number("max_attempts");
     record.lastFailure = parseAttempt(job, "last_failure");
     record.history = job.string("history");
+    record.forgotten = Boolean.TRUE.equals(job.values.get("forgotten"));
     return record;
   }
 
