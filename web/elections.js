@@ -1,6 +1,6 @@
 // What is known of all elections, from the stream of changes and from what was read of single ones. No page in here.
 import { clock, pauseHost, seconds } from './dom.js';
-import { parseName, regroup } from './shards.js';
+import { isHeldOff, parseName, regroup } from './shards.js';
 
 const KEPT = 100; // changes of an election
 const HOUR = 3600e3;
@@ -133,8 +133,9 @@ export class Elections {
   }
 
   // A hold-off keeps the lease of a dead leader. The metrics lag, and clocks can differ, so both signs are needed.
-  isOverdue({ leader, overdueAt, waitingUntil }) {
-    return !!leader && !!overdueAt && waitingUntil > Date.now();
+  isOverdue(election) {
+    const { leader, overdueAt, waitingUntil } = election;
+    return isHeldOff(election) || (!!leader && !!overdueAt && waitingUntil > Date.now());
   }
 
   keepsFailing({ failedLeases }) {

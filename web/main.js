@@ -5,7 +5,7 @@ import { isTroubled } from './job.js';
 import { Jobs } from './jobs.js';
 import { List } from './list.js';
 import { One } from './one.js';
-import { groupKey, keepGroup } from './shards.js';
+import { groupKey, isHeldOff, keepGroup, readHoldOffs } from './shards.js';
 
 const elections = new Elections();
 const list = new List(elections);
@@ -168,7 +168,7 @@ function figures(now) {
   const shards = now.found.get(`${of}group_shards`) || [];
   shards.forEach(({ labels: { kind, group, state }, value }, i) => {
     const count = state === 'vacant' ? shards[i - 1].value + value : 0; // the sample for owned shards comes first
-    if (count && live) keepGroup(elections, kind, group, count, 15e3);
+    if (count && live) keepGroup(elections, kind, group, count, 15e3).hasVacancy = value > 0;
   });
   for (const { labels, value } of now.found.get(`${of}shard_repeated_failures_total`) || []) {
     const group = elections.groups.get(groupKey(labels.kind, labels.group));
@@ -192,10 +192,16 @@ function figures(now) {
   }));
 }
 
+function checkGroups() {
+  const groups = [...elections.groups.values()].filter((group) => group.hasVacancy || list.visible.has(group) || group.shards.some(isHeldOff));
+  if (groups.length) Promise.allSettled(groups.map(readHoldOffs)).then(draw);
+}
+
 async function look() {
   if (live) {
     checkStatus();
     jobs.refresh();
+    checkGroups();
   }
   let found = new Map();
   try {

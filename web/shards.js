@@ -1,5 +1,6 @@
 // Finds the shard groups among the elections, and shows each as a row that opens into a grid.
 // Names and owners follow src/core/shards. The Elections object owns the groups.
+import { json } from './api.js';
 import { clock, dot, h, link, nthHue, pauseHost, say } from './dom.js';
 
 const MAX = 256; // shards, and slots
@@ -13,10 +14,10 @@ const NAME = /^([^/]+)\.(?:member-(0|[1-9]\d{0,2})|(0|[1-9]\d{0,2})-of-([1-9]\d{
 /**
  * @typedef {{group: string, slot?: number, shard?: number, count?: number}} Part
  * @typedef {{key: string, kind: string, name: string, leader: string, metadata?: string, part?: Part, group?: Group,
- *   unlisted?: boolean, since: number, changes: {time: number, action: string}[]}} Election
+ *   token?: string, heldOffToken?: string, unlisted?: boolean, since: number, changes: {time: number, action: string}[]}} Election
  * @typedef {{name: string, slot: number}} Member
  * @typedef {{key: string, kind: string, name: string, members: Member[], shards: Election[], keptUntil: number, failures?: number,
- *   failedAt?: number}} Group
+ *   failedAt?: number, hasVacancy?: boolean}} Group
  * @typedef {{parts: Election[], groups: Map<string, Group>, at: (kind: string, name: string) => Election}} Elections
  */
 
@@ -74,6 +75,20 @@ export function regroup(elections) {
   }
 }
 
+/** @type {(election: Election) => boolean} */
+export const isHeldOff = ({ leader, token, heldOffToken }) => !!leader && token === heldOffToken;
+
+/**
+ * Finds the shards whose leases only a hold-off keeps. No event reports that.
+ * @param {Group} group
+ */
+export async function readHoldOffs({ kind, name, shards }) {
+  const query = new URLSearchParams({ prefix: `${name}.`, page_size: '1000' });
+  const { leaders } = await json('GET', `elections/${encodeURIComponent(kind)}?${query}`);
+  const tokens = new Map(leaders.filter(({ blocked }) => blocked).map(({ election, token }) => [election, token]));
+  for (const shard of shards) shard.heldOffToken = tokens.get(shard.name);
+}
+
 /** @type {(count: number, noun: string) => string} */
 const plural = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
@@ -108,9 +123,11 @@ function slices(shards, from, now) {
   const mark = (/** @type {number} */ start, /** @type {number} */ end, /** @type {number} */ state) => {
     for (let i = Math.max(0, index(start)); i <= index(end); i++) found[i] = Math.max(found[i], state);
   };
-  for (const { changes, leader, since } of shards) {
+  for (const shard of shards) {
+    const { changes, leader, since } = shard;
     mark(changes[0]?.time || since || now, now, 1);
     if (!leader) mark(since || now, now, 3);
+    if (isHeldOff(shard)) mark(now, now, 3);
     changes.forEach((change, i) => {
       const next = changes[i + 1]?.time ?? (leader ? change.time : now);
       // The owner of an expired lease has stopped some time before.
@@ -151,7 +168,8 @@ export class GroupRow {
   }
 
   draw() {
-    const { members, shards } = this.group;
+    const { members } = this.group;
+    const shards = this.group.shards.map((shard) => (isHeldOff(shard) ? { ...shard, leader: '' } : shard));
     const state = JSON.stringify([members, shards.map(({ leader }) => leader)]);
     if (state === this.drawn) return;
     this.drawn = state;
@@ -163,7 +181,7 @@ export class GroupRow {
     const others = owners.filter((owner) => !owner).length - vacant - paused.length;
     this.row.classList.toggle('vacant', vacant > 0 || !members.length);
     say(this.summary, `${plural(shards.length, 'shard')}, ${members.length ? plural(members.length, 'member') : 'no members'}${vacant ? `, ${vacant} without owner` : ''}${pause}`);
-    this.drawGrid(owners);
+    this.drawGrid(shards, owners);
     const entry = (mark, name, count) => h('li', {}, mark, `${name} `, h('span', { className: 'quiet' }, `${count}`));
     this.legend.replaceChildren(
       ...members.map((member) => entry(paint(dot(member.name), member), member.name, owners.filter((owner) => owner === member).length)),
@@ -172,9 +190,8 @@ export class GroupRow {
       ...(vacant ? [entry(dot(''), 'No owner', vacant)] : []));
   }
 
-  /** @param {(Member | undefined)[]} owners */
-  drawGrid(owners) {
-    const { shards } = this.group;
+  /** @type {(shards: Election[], owners: (Member | undefined)[]) => void} */
+  drawGrid(shards, owners) {
     // Cells are reused, so that a link keeps the keyboard focus.
     if (this.grid.children.length !== shards.length) this.grid.replaceChildren(...shards.map(({ kind, name }) => link(kind, name)[0]));
     shards.forEach(({ leader }, i) => {

@@ -77,6 +77,7 @@ electctl_lib = static_library(
     'schema.c',
     'session.c',
     'shard_groups.c',
+    'shard_leases.c',
     'shards.c',
     'standby.c',
     'watch.c',

@@ -8,9 +8,8 @@
 
 #include "agent_client/agent_client.h"
 #include "base/mem.h"
-#include "core/shards/plan.h"
 #include "electctl/destination/destination.h"
-#include "electctl/session.h"
+#include "electctl/shard_leases.h"
 
 #define SNAPSHOT_TIMEOUT_MS 30000
 
@@ -160,15 +159,20 @@ static int compare_leases(const void *first, const void *second)
     return order != 0 ? order : str_cmp(a->row.election, b->row.election);
 }
 
-static json_t *new_group(const struct group_lease *lease, const struct shard_plan *plan)
+static int count_vacant(const struct shard_plan *plan)
 {
     int vacant = 0;
     for (int i = 0; i < plan->n_shards; i++) {
         vacant += plan->shards[i].leader.n == 0;
     }
+    return vacant;
+}
+
+static json_t *new_group(const struct group_lease *lease, const struct shard_plan *plan)
+{
     return json_pack("{s:o,s:o,s:i,s:i,s:i}", "kind", output_json_string(lease->row.kind), "group",
                      output_json_string(lease->group), "shards", plan->n_shards, "member_count",
-                     plan->n_members, "vacant_count", vacant);
+                     plan->n_members, "vacant_count", count_vacant(plan));
 }
 
 static json_t *new_groups(struct group_listing *listing)
@@ -198,6 +202,34 @@ static int count_of(const json_t *group, const char *name)
     return (int)json_integer_value(json_object_get(group, name));
 }
 
+/* A snapshot does not show which leases only a hold-off keeps, so this lists each group that has an owner. */
+static enum outcome count_hold_offs(const struct invocation *invocation, json_t *groups)
+{
+    struct ctl_session session;
+    struct arena arena;
+    enum outcome outcome = OUTCOME_SUCCESS;
+    arena_init(&arena, NULL, 0);
+    session_open_for(&session, invocation, 0, DIRECT_READ_ALL);
+    for (size_t i = 0; i < json_array_size(groups) && outcome == OUTCOME_SUCCESS; i++) {
+        json_t *group = json_array_get(groups, i);
+        struct str name = str_of(object_text(group, "group"));
+        if (count_of(group, "vacant_count") == count_of(group, "shards")) {
+            continue;
+        }
+        json_t *leaders = json_array();
+        session.kind = object_text(group, "kind");
+        outcome = shard_leases_list(&session, name, leaders, &arena);
+        const struct shard_plan *plan = shard_leases_plan(name, leaders, &arena);
+        if (plan->n_shards == count_of(group, "shards")) {
+            (void)json_object_set_new(group, "vacant_count", json_integer(count_vacant(plan)));
+        }
+        json_decref(leaders);
+        arena_reset(&arena);
+    }
+    arena_fini(&arena);
+    return (enum outcome)session_close(&session, outcome);
+}
+
 static void print_groups(const json_t *groups)
 {
     struct output_table table = {.columns = 5};
@@ -217,6 +249,12 @@ static void print_groups(const json_t *groups)
 static enum outcome show(struct group_listing *listing)
 {
     json_t *groups = new_groups(listing);
+    enum outcome outcome =
+        json_array_size(groups) > 0 ? count_hold_offs(listing->invocation, groups) : OUTCOME_SUCCESS;
+    if (outcome != OUTCOME_SUCCESS) {
+        json_decref(groups);
+        return outcome;
+    }
     bool has_vacancy = false;
     for (size_t i = 0; i < json_array_size(groups); i++) {
         has_vacancy = has_vacancy || count_of(json_array_get(groups, i), "vacant_count") > 0;

@@ -9,58 +9,13 @@
 #include "electctl/candidate_name.h"
 #include "electctl/session.h"
 #include "electctl/shard_groups.h"
+#include "electctl/shard_leases.h"
 
-#define PAGE_SIZE         600        /* large enough for all shards and slots of the largest group */
 #define COUNTER_TOKEN_MAX UINT32_MAX /* a Kubernetes Lease stores its fencing token in 32 bits */
 
 static struct str text_of(const json_t *object, const char *name)
 {
     return str_of(json_string_value(json_object_get(object, name)));
-}
-
-/*
- * Appends the leaders of the group's elections to `leaders`. ListLeaders accepts an election name as its page
- * token, so the listing can skip other names with the group's prefix. With `prefix`, the caller needs
- * permission only for the group.
- */
-static enum outcome list_group(struct ctl_session *session, struct str group, json_t *leaders,
-                               struct arena *arena)
-{
-    struct str after = shard_group_next_page(group, STR(""), arena);
-    struct str prefix = arena_format(arena, "%.*s.", STR_ARG(group));
-    while (after.n > 0) {
-        enum outcome outcome = session_list_leaders(session, prefix, after, PAGE_SIZE);
-        if (outcome != OUTCOME_SUCCESS) {
-            return outcome;
-        }
-        json_t *page = json_object_get(session->response.json, "leaders");
-        struct str last = text_of(json_array_get(page, json_array_size(page) - 1), "election");
-        if (str_cmp(last, after) <= 0) {
-            break; /* the page is empty, or a cache has repeated the previous page */
-        }
-        (void)json_array_extend(leaders, page);
-        bool more = response_text(&session->response, "next_page_token")[0] != '\0';
-        after = more ? shard_group_next_page(group, last, arena) : STR("");
-    }
-    return OUTCOME_SUCCESS;
-}
-
-static const struct shard_plan *read_plan(struct str group, const json_t *leaders, struct arena *arena)
-{
-    size_t n = json_array_size(leaders);
-    struct election_leader *rows = arena_alloc(arena, (n + 1) * sizeof *rows);
-    for (size_t i = 0; i < n; i++) {
-        const json_t *row = json_array_get(leaders, i);
-        rows[i] = (struct election_leader){.election = text_of(row, "election"),
-                                           .leader = text_of(row, "name"),
-                                           .metadata = text_of(row, "metadata")};
-        if (!str_to_u64(text_of(row, "token"), &rows[i].token)) {
-            rows[i].token = 0;
-        }
-    }
-    struct shard_plan *plan = arena_alloc(arena, sizeof *plan);
-    shard_plan_compute(plan, group, rows, n);
-    return plan;
 }
 
 /* Returns the name of a shard's leader without its suffix, which is different for each shard. */
@@ -216,7 +171,7 @@ static enum outcome fail_not_found(const struct ctl_session *session, struct str
 static enum outcome show(struct ctl_session *session, struct str group, const json_t *leaders,
                          struct arena *arena)
 {
-    const struct shard_plan *plan = read_plan(group, leaders, arena);
+    const struct shard_plan *plan = shard_leases_plan(group, leaders, arena);
     if (plan->n_shards == 0) {
         return fail_not_found(session, group, arena);
     }
@@ -255,7 +210,7 @@ int command_shards(const struct invocation *invocation)
     json_t *leaders = json_array();
     arena_init(&arena, NULL, 0);
     session_open_for(&session, invocation, 0, DIRECT_READ_ALL);
-    enum outcome outcome = list_group(&session, group, leaders, &arena);
+    enum outcome outcome = shard_leases_list(&session, group, leaders, &arena);
     if (outcome == OUTCOME_SUCCESS) {
         outcome = show(&session, group, leaders, &arena);
     }

@@ -5,6 +5,7 @@ import pytest
 
 from harness.browser import Page, chromium  # noqa: F401
 from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl
+from harness.pairs import postgres_for
 from harness.shards import TERM_MS, Member, settle
 
 
@@ -117,3 +118,42 @@ def test_the_status_page_shows_the_history_of_a_group_and_keeps_it_after_its_las
     for _ in range(2):
         page.until(lambda: page.text(".group.vacant summary") == "4 shards, no members, 4 without owner" and page.all(".slices .gap"), "the empty group")
         page = Page(chromium, agent.url + "/")
+
+
+@pytest.fixture
+def held_off(request, agents, clock):
+    """An agent after a crash of PostgreSQL, during which the owner of shard 1 has died. The owner of shard 0 renews."""
+    postgres = postgres_for(request)
+    agent = agents(DRIVER=None, STORE=postgres.url(), STORE_HOLDOFF="20m").start()
+    ann, bob = (Member(agent, name, shards=2) for name in ("ann", "bob"))
+    settle([ann, bob])
+    postgres.crash()
+
+    def renew():
+        lease = {"leader": "ann.x1", "term": TERM_MS, "token": agent.json("GET", ann.election(0))[1].get("token")}
+        return agent.json("PATCH", ann.election(0), lease)[0] == ann.call()[0] == 200
+
+    for _ in range(4):
+        clock.wait_for(lambda: clock.call(renew), "the renewals")
+        clock.advance(TERM_MS / 3000, step=2)
+    clock.wait_for(lambda: clock.call(renew), "the renewals")
+    assert agent.json("GET", bob.election(1))[1]["leader"] == "bob.x1"
+    return agent
+
+
+def test_a_shard_in_a_hold_off_counts_as_vacant(held_off):
+    for destination in f"--host={held_off.url}", f"--store={held_off.settings['STORE']}":
+        status, group = Electctl().json("elect", "shards", "orders", destination)
+        assert (status, group["vacant"]) == (NO, [1])
+        status, listed = Electctl().json("elect", "shards", destination)
+        assert (status, listed["groups"][0]["vacant_count"]) == (NO, 1)
+    assert [held_off.metric("election_agent_group_shards", state=state) for state in ("owned", "vacant")] == [1, 1]
+    assert held_off.metric("election_agent_shard_vacancy_seconds") is not None
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("has_monitor", [False, True], ids=["agent", "monitor"])
+def test_the_status_page_shows_a_shard_in_a_hold_off_as_vacant(held_off, agents, chromium, has_monitor):  # noqa: F811
+    server = agents("monitor", STORE=held_off.settings["STORE"], STORE_HOLDOFF="20m").as_monitor().start() if has_monitor else held_off
+    page = Page(chromium, server.url + "/")
+    page.until(lambda: "1 without owner" in page.text("#rows .group.vacant") and "Without leader\n1" in page.text("#figures"), "the vacancy")

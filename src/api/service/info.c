@@ -102,6 +102,9 @@ void info_respond_list(struct election_call *state)
         leaders[i].name = call_text(call, list->leaders[i].leader);
         leaders[i].token = list->leaders[i].token;
         leaders[i].metadata = call_text(call, list->leaders[i].metadata);
+        if (list->leaders[i].is_held_off) {
+            leaders[i].blocked = (char *)election_block_name(BLOCK_HOLD_OFF);
+        }
     }
     if (list->more && list->n > 0 && out.n_leaders == list->n) {
         out.next_page_token = (char *)page_token_of(list->leaders[list->n - 1].election, call->arena).p;

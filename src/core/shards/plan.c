@@ -80,7 +80,9 @@ static void read_shards(struct shard_plan *plan, struct str group, const struct 
     }
     for (size_t i = 0; i < n; i++) {
         struct shard_name name;
-        if (parse_row(&rows[i], group, &name) && !name.is_slot && name.shards == plan->n_shards) {
+        /* The owner of a lease that only a hold-off keeps has stopped working. */
+        if (parse_row(&rows[i], group, &name) && !name.is_slot && name.shards == plan->n_shards &&
+            !rows[i].is_held_off) {
             struct plan_shard *shard = &plan->shards[name.index];
             shard->leader = rows[i].leader;
             shard->token = rows[i].token;

@@ -93,6 +93,9 @@ static json_t *new_leaders(const struct election_list *list)
         if (from->metadata.n > 0) {
             set_text(to, "metadata", from->metadata);
         }
+        if (from->is_held_off) {
+            set_text(to, "blocked", str_of(election_block_name(BLOCK_HOLD_OFF)));
+        }
         (void)json_array_append_new(leaders, to);
     }
     json_t *out = json_pack("{s:o}", "leaders", leaders);

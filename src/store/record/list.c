@@ -76,6 +76,7 @@ static void list_leaders(const struct cas_store *store, struct election_request 
             .leader = arena_str(request->arena, view_leader(view)),
             .token = view->token,
             .metadata = arena_str(request->arena, view->record.metadata),
+            .is_held_off = view->record.inherited && view_lease(view, loop_now(store->loop)).is_overdue,
         };
     }
 }

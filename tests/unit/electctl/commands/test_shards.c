@@ -10,6 +10,10 @@
 #define SHARD(index, leader, token) "{'election':'g." index "','name':'" leader "','token':'" token "'}"
 #define PAGE(rows, next)            "GET *prefix=g. -> 200 {'leaders':[" rows "],'next_page_token':'" next "'}"
 #define MEMBERS                     "MEMBER SLOT COUNT SHARDS NEWEST LEASE\n"
+#define LISTED(kind, group, blocked)                                                    \
+    "GET /elections/" kind "?*prefix=" group ". -> 200 {'leaders':[{'election':'" group \
+    ".0-of-1','name':'a'" blocked "}]}"
+#define HOLD_OFF ",'blocked':'hold_off'"
 /* Fencing tokens that are times. */
 #define PAST   "1600000000000000"
 #define FUTURE "4000000000000000"
@@ -19,10 +23,21 @@ static void the_list_of_groups_fails_if_a_shard_is_vacant(void **state)
     static const struct script_row rows[] = {
         {"elect shards", {SNAPSHOT("")}, 0, GROUPS},
         {"elect shards", {SNAPSHOT(LEADS("k", "plain") LEADS("k", "memberless.0-of-2"))}, 0, GROUPS},
-        {"elect shards", {SNAPSHOT(HEALTHY("k", "g"))}, 0, GROUPS "k g 1 1 0\n"},
-        {"elect shards", {SNAPSHOT(HEALTHY("k", "h") VACANT("k", "g"))}, 1, GROUPS "k g 1 1 1\nk h 1 1 0\n"},
-        {"elect shards", {SNAPSHOT(VACANT("l", "g") HEALTHY("k", "g"))}, 1, GROUPS "k g 1 1 0\nl g 1 1 1\n"},
-        {"elect shards --kind k", {SNAPSHOT(VACANT("l", "g") HEALTHY("k", "g"))}, 0, GROUPS "k g 1 1 0\n"},
+        {"elect shards", {SNAPSHOT(HEALTHY("k", "g")), LISTED("k", "g", "")}, 0, GROUPS "k g 1 1 0\n"},
+        {"elect shards", {SNAPSHOT(HEALTHY("k", "g")), LISTED("k", "g", HOLD_OFF)}, 1, GROUPS "k g 1 1 1\n"},
+        {"elect shards", {SNAPSHOT(HEALTHY("k", "g")), "GET -> " UNAVAILABLE}, 3, "electctl: no quorum\n"},
+        {"elect shards",
+         {SNAPSHOT(HEALTHY("k", "h") VACANT("k", "g")), LISTED("k", "h", "")},
+         1,
+         GROUPS "k g 1 1 1\nk h 1 1 0\n"},
+        {"elect shards",
+         {SNAPSHOT(VACANT("l", "g") HEALTHY("k", "g")), LISTED("k", "g", "")},
+         1,
+         GROUPS "k g 1 1 0\nl g 1 1 1\n"},
+        {"elect shards --kind k",
+         {SNAPSHOT(VACANT("l", "g") HEALTHY("k", "g")), LISTED("k", "g", "")},
+         0,
+         GROUPS "k g 1 1 0\n"},
         {"elect shards --kind * -o json",
          {SNAPSHOT(VACANT("k", "g"))},
          1,
@@ -55,6 +70,7 @@ static void only_one_complete_snapshot_is_used(void **state)
 static void a_group_is_read_from_all_pages(void **state)
 {
     static const struct script_row rows[] = {
+        {"elect shards g", {LISTED("default", "g", HOLD_OFF)}, 1, MEMBERS "(vacant) - 1 0 -\n"},
         {"elect shards g", {PAGE("", "")}, 1, "*has no members and no shard leaders\n"},
         {"elect shards g",
          {PAGE(SHARD("0-of-2", "a", PAST), "x"), PAGE(SHARD("1-of-2", "a", PAST), "")},
