@@ -17,6 +17,8 @@ FROM scratch AS election-agent
 COPY --from=build /images/election-agent /
 COPY --from=build --chown=65532:65532 /images/empty /var/lib/election-agent
 USER 65532:65532
+# Unlike EA_BIND, this leaves `monitor` and the admin port of `exec` on localhost.
+ENV EA_DEFAULT_BIND=::
 VOLUME /var/lib/election-agent
 HEALTHCHECK --interval=10s --timeout=6s --start-period=15s CMD ["/usr/bin/election-agent", "--probe"]
 ENTRYPOINT ["/usr/bin/election-agent"]

@@ -18,6 +18,7 @@ x-agent: &agent
   volumes: [{type: tmpfs, target: /var/lib/election-agent}]
   environment:
     EA_REDIS_URLS: redis://redis-1:6379,redis://redis-2:6379,redis://redis-3:6379
+    EA_BIND: "::"
     EA_GRPC_PORT: "50051"
     EA_HTTP_PORT: "8080"
 

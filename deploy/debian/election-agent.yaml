@@ -2,7 +2,7 @@
 # require a restart.
 
 # Accept local clients only. Set up authentication before you change this to "::" (all interfaces).
-bind: 127.0.0.1
+bind: localhost
 grpc:
   port: 50051
 http:

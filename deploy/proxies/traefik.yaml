@@ -1,5 +1,6 @@
 # Traefik 3 for Election Agent, with HTTP and gRPC on port 8080.
 # Replace the addresses in traefik-routes.yaml, which also describes TLS, and install both files in /etc/traefik.
+# Agents that require neither tokens nor client certificates need `bind: "::"`.
 
 global:
   checkNewVersion: false # Traefik would contact the internet.

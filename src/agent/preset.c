@@ -11,6 +11,11 @@ enum err preset_apply_common(struct config *config, const struct config_io *io, 
     static const enum config_setting ignored[] = {CONFIG_SETTING_grpc_enable, CONFIG_SETTING_grpc_port,
                                                   CONFIG_SETTING_http_enable, CONFIG_SETTING_http_port};
     char *const *origin = config->origin;
+    /* Credentials and default_bind change the default only for a shared agent. */
+    if (origin[CONFIG_SETTING_bind] == NULL) {
+        mem_free(config->bind);
+        config->bind = mem_text(STR("localhost"));
+    }
     if (str_starts(str_of(config->bind), STR("unix:"))) {
         return error_set(error, EA_CONFIG, "%s: %s cannot listen on a Unix socket",
                          origin[CONFIG_SETTING_bind], subcommand);
@@ -23,10 +28,6 @@ enum err preset_apply_common(struct config *config, const struct config_io *io, 
                            origin[ignored[i]], subcommand);
             io->warn(io->arg, text);
         }
-    }
-    if (origin[CONFIG_SETTING_bind] == NULL) {
-        mem_free(config->bind);
-        config->bind = mem_text(STR("127.0.0.1"));
     }
     if (origin[CONFIG_SETTING_threads] == NULL) {
         config->threads = 1;

@@ -103,6 +103,22 @@ static void set_up_log(struct program_state *startup, const struct config *confi
     flush_warnings(startup);
 }
 
+/* Implements --check-config. Frees `config`, and returns the exit code. */
+static int check_config(struct config *config, bool is_exec)
+{
+    struct error error = ERROR_NONE;
+    enum err err = agent_check(config, &error);
+    /* Under exec, `bind` applies only to the admin port. */
+    bool is_local = config_binds_localhost(config) && (!is_exec || config->admin_port != CONFIG_NO_PORT);
+    config_free(config);
+    if (err != EA_OK) {
+        return print_error(&error);
+    }
+    struct buf text = BUF_EMPTY;
+    buf_format(&text, "the configuration is valid\n%s", is_local ? "note: " LOCALHOST_NOTICE "\n" : "");
+    return print_output(&text);
+}
+
 static int serve(struct config *config, struct program_state *startup)
 {
     struct agent *agent;
@@ -208,12 +224,7 @@ int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks)
     }
     set_up_log(&startup, config, action == CONFIG_CHECK ? LOG_WARNING : config->log_level);
     if (action == CONFIG_CHECK) {
-        err = agent_check(config, &error);
-        config_free(config);
-        if (err != EA_OK) {
-            return print_error(&error);
-        }
-        return puts("the configuration is valid") < 0 ? err_exit(EA_IO) : 0;
+        return check_config(config, is_exec);
     }
     if (is_exec) {
         int code = exec_command((struct agent_options){.config = config, .hooks = *hooks}, command, &error);

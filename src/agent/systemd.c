@@ -91,6 +91,16 @@ int agent_passed_socket(struct agent *agent, int port, size_t *cursor)
     return 0;
 }
 
+bool agent_has_passed_socket(const struct agent *agent, int port)
+{
+    for (size_t i = 0; i < agent->n_passed; i++) {
+        if (agent->passed[i].port == port) {
+            return true;
+        }
+    }
+    return false;
+}
+
 enum err agent_check_sockets(const struct agent *agent, struct error *error)
 {
     for (size_t i = 0; i < agent->n_passed; i++) {

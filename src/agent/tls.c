@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "base/mem.h"
 
 static enum err open_identity(struct tls_identity **out, const struct config *config, bool is_admin,
                               struct error *error)
@@ -84,17 +85,42 @@ static void warn_about_exposure(const struct agent *agent, const char *host)
 {
     const struct config *config = agent->config;
     bool wildcard = strcmp(config->bind, "::") == 0 || strcmp(config->bind, "0.0.0.0") == 0;
-    if (agent->n_passed > 0 && !wildcard && strcmp(config->bind, host) != 0) {
+    bool is_explicit = config->origin[CONFIG_SETTING_bind] != NULL;
+    if (agent->n_passed > 0 && is_explicit && !wildcard && strcmp(config->bind, host) != 0) {
         log_warning("agent",
                     "systemd socket overrides bind and is reachable from the network; check ListenStream",
                     LOG_TEXT("address", host), LOG_TEXT("bind", config->bind));
     }
-    if (config->auth_tokens_file == NULL && (config->tls_client_ca == NULL || config->tls_client_optional)) {
+    if (!config_requires_credentials(config)) {
         log_warning("agent",
                     "serving without authentication: any client on the network can take over elections "
-                    "or set standby; set auth.tokens_file or tls.client_ca, or bind to 127.0.0.1",
+                    "or set standby; set auth.tokens_file or tls.client_ca, or bind to localhost",
                     LOG_TEXT("address", host));
     }
+}
+
+/* Logs the ports that `bind: localhost` hides from other hosts. A passed socket has its own address. */
+static void log_localhost_ports(const struct agent *agent, int grpc_port, int http_port, int admin_port)
+{
+    const struct config *config = agent->config;
+    const int ports[] = {
+        config->grpc_enable ? grpc_port : CONFIG_NO_PORT,
+        config->http_enable && !(config->grpc_enable && http_port == grpc_port) ? http_port : CONFIG_NO_PORT,
+        admin_port};
+    struct buf text = BUF_EMPTY;
+    for (size_t i = 0; i < ARRAY_LENGTH(ports); i++) {
+        if (ports[i] != CONFIG_NO_PORT && !agent_has_passed_socket(agent, ports[i])) {
+            buf_format(&text, "%s%d", text.n > 0 ? "," : "", ports[i]);
+        }
+    }
+    /* A shared agent usually has remote clients, so its default must be visible at any usual log level. */
+    bool is_intended =
+        config->origin[CONFIG_SETTING_bind] != NULL || agent->private_port != NULL || agent->is_monitor;
+    if (text.n > 0) {
+        LOG_AT(is_intended ? LOG_INFO : LOG_WARNING, "agent", LOCALHOST_NOTICE,
+               LOG_STR("ports", buf_str(&text)));
+    }
+    buf_fini(&text);
 }
 
 void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port, int admin_port)
@@ -125,4 +151,7 @@ void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port
              LOG_INT("grpc", config->grpc_enable ? grpc_port : -1),
              LOG_INT("http", config->http_enable ? http_port : -1), LOG_INT("admin", admin_port));
     buf_fini(&hosts);
+    if (config_binds_localhost(config)) {
+        log_localhost_ports(agent, grpc_port, http_port, admin_port);
+    }
 }

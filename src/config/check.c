@@ -2,6 +2,7 @@
 
 #include <strings.h>
 
+#include "base/mem.h"
 #include "base/redis_url.h"
 #include "base/secret.h"
 #include "config/value.h"
@@ -112,6 +113,26 @@ static enum err check_auth(const struct config *config, struct error *error)
                : EA_OK;
 }
 
+bool config_requires_credentials(const struct config *config)
+{
+    return config->auth_tokens_file != NULL ||
+           (config->tls_client_ca != NULL && !config->tls_client_optional);
+}
+
+bool config_binds_localhost(const struct config *config)
+{
+    return strcasecmp(config->bind, "localhost") == 0;
+}
+
+static void choose_default_bind(struct config *config)
+{
+    if (config->origin[CONFIG_SETTING_bind] == NULL &&
+        (config->default_bind != NULL || config_requires_credentials(config))) {
+        mem_free(config->bind);
+        config->bind = mem_text(str_of(config->default_bind != NULL ? config->default_bind : "::"));
+    }
+}
+
 static enum err check_metrics(struct config *config, const struct config_io *io, struct error *error)
 {
     if (!config->metric_enable || config->http_enable || config->admin_port != CONFIG_NO_PORT) {
@@ -204,6 +225,7 @@ static enum err check_kube(struct config *config, const struct config_io *io, bo
 
 enum err config_check(struct config *config, const struct config_io *io, bool in_cluster, struct error *error)
 {
+    choose_default_bind(config);
     enum err e = check_driver(config, io, error);
     if (e == EA_OK) {
         e = check_terms(config, error);

@@ -52,7 +52,7 @@ struct config_buckets {
  */
 #define CONFIG_C_TEXT      char *
 #define CONFIG_C_PATH      char *
-#define CONFIG_C_ADDRESS   char * /* such as "::", "127.0.0.1" or "unix:/path" */
+#define CONFIG_C_ADDRESS   char * /* such as "::", "localhost" or "unix:/path" */
 #define CONFIG_C_DRIVER    char * /* one of the names in config_io.drivers */
 #define CONFIG_C_LIST      struct config_list
 #define CONFIG_C_BUCKETS   struct config_buckets
@@ -106,6 +106,12 @@ enum err config_load(struct config **out, const struct config_io *io, enum confi
                      struct error *error) EA_MUST_CHECK;
 /* Does nothing if `config` is NULL. */
 void config_free(struct config *config);
+
+/* Returns true if every client of the API needs a bearer token or a client certificate. */
+bool config_requires_credentials(const struct config *config);
+
+/* Returns true if `bind` is `localhost`, by default or explicitly. */
+bool config_binds_localhost(const struct config *config);
 
 /*
  * Appends the output of --print-config: YAML that loads to the same configuration, except that secrets are

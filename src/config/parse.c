@@ -45,7 +45,8 @@ static bool is_address(struct str text)
     memcpy(z, text.p, text.n);
     z[text.n] = '\0';
     struct in6_addr parsed;
-    return inet_pton(AF_INET, z, &parsed) == 1 || inet_pton(AF_INET6, z, &parsed) == 1;
+    return str_eq_nocase(text, STR("localhost")) || inet_pton(AF_INET, z, &parsed) == 1 ||
+           inet_pton(AF_INET6, z, &parsed) == 1;
 }
 
 static enum err parse_address(const struct config_row *row, struct str text, char **member,

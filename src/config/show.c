@@ -331,8 +331,8 @@ void config_diff(const struct config *running, const struct config *fresh,
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
         const struct config_row *r = &config_rows[i];
         /*
-         * Skip config_file, the only CONFIG_NOT_IN_FILE setting. A different file path is not a change in
-         * itself, because the settings from the file are compared individually.
+         * Skip config_file and default_bind, the CONFIG_NOT_IN_FILE settings. They only supply the values of
+         * other settings, which are compared individually.
          */
         if ((r->flags & CONFIG_NOT_IN_FILE) == 0 &&
             !config_value_equal(r, config_member_const(running, r), config_member_const(fresh, r))) {

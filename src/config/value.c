@@ -153,7 +153,7 @@ void config_value_expected(const struct config_row *row, struct buf *out)
         buf_add_str(out, STR("a path"));
         break;
     case CONFIG_TYPE_ADDRESS:
-        buf_add_str(out, STR("an IP address such as 127.0.0.1 or ::, or unix:/path"));
+        buf_add_str(out, STR("localhost, an IP address such as 127.0.0.1 or ::, or unix:/path"));
         break;
     case CONFIG_TYPE_DRIVER:
         buf_add_str(out, STR("a store type"));

@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include <wchar.h>
 
+#include "agent_client/agent_client.h"
 #include "base/mem.h"
 
 static const char *const style_codes[] = {
@@ -183,7 +184,8 @@ static const char *hint(const struct ctl_response *response)
     if (response->err == EA_PROTOCOL) {
         return "; check that --host is the HTTP or gRPC address of an agent";
     }
-    if (response->err != EA_OK && response->err != EA_CONFIG) {
+    if (response->err != EA_OK && response->err != EA_CONFIG &&
+        strstr(response->error.text, AGENT_REFUSED_HINT) == NULL) {
         return "; set the agent's address with --host or ELECTCTL_HOST";
     }
     return "";

@@ -17,7 +17,8 @@ struct http_client_options request_options(struct loop *loop, const struct globa
                                         .port = AGENT_DEFAULT_PORT,
                                         .name = "electctl",
                                         .tls = tls,
-                                        .token = str_of(global->bearer)};
+                                        .token = str_of(global->bearer),
+                                        .refused_hint = AGENT_REFUSED_HINT};
 }
 
 enum err request_open(struct request_client *agent, const struct global_options *global, struct str servers,

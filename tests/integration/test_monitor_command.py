@@ -50,14 +50,14 @@ def test_invalid_settings_are_rejected(flags, message):
 def test_the_defaults_are_those_of_the_manual_despite_a_dotenv_file(tmp_path):
     (tmp_path / ".env").write_text("EA_ADMIN_PORT=1234\n")
     settings = run_monitor("--store=redis://db.invalid", "--print-config", cwd=tmp_path).stdout
-    assert re.search(r'bind: "?127.0.0.1', settings) and "port: 9780" in settings and "127.0.0.1:9780" in MANUAL
+    assert "bind: localhost" in settings and "port: 9780" in settings and "127.0.0.1:9780" in MANUAL
     assert "monitor --store=URL" in run_monitor("--help").stdout
 
 
 def test_the_monitor_only_reads_and_logs(agents, redis, clock):
     agent = agents(DRIVER=None, STORE=redis.url).start()
     monitor = agents("monitor", STORE=redis.url, BIND=None).as_monitor().start()
-    assert listening_addresses(monitor.pid) == {f"0100007F:{monitor.http_port:04X}"}
+    assert listening_addresses(monitor.pid) - {f"{1 << 24:032X}:{monitor.http_port:04X}"} == {f"0100007F:{monitor.http_port:04X}"}  # and ::1
     campaign(agent, "ann")
     for method, path, body in [("POST", "/election/other", {"candidate": "bob", "term": 60000}), ("PUT", "/status", {"state": "standby"}),
                                ("PUT", "/election/job", {"leader": "bob", "term": 60000}), ("DELETE", "/election/job", {"leader": "ann"})]:

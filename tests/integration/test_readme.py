@@ -90,7 +90,8 @@ def test_a_shared_agent_on_redis_serves_both_apis_probes_and_metrics(terminal, s
     nodes, agent = servers(3), Agent(tmp_path)  # only a client of the README's process
     line = command("README.md", "EA_REDIS_URLS").replace(REDIS_URLS, ",".join(node.url for node in nodes))
     line = line.replace("=8080", f"={agent.http_port}").replace("=50051", f"={agent.grpc_port}")
-    shared = terminal(f"-u KUBERNETES_SERVICE_HOST {line}", EA_BIND="127.0.0.1", HOME=str(tmp_path))
+    line = line.replace("EA_BIND=::", "EA_BIND=127.0.0.1")  # tests/kube/test_reachability.py connects from another host
+    shared = terminal(f"-u KUBERNETES_SERVICE_HOST {line}", HOME=str(tmp_path))
     shared.wait_for(agent.ready, "the agent to be ready")
     paths = re.findall(r"`(/\w+)`", (ROOT / "README.md").read_text())
     assert {path: agent.http("GET", path)[0] for path in paths} == {"/livez": 200, "/readyz": 200, "/metrics": 200}

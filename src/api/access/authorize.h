@@ -23,6 +23,11 @@ bool authorize_admin_port(struct api_worker *worker, struct exchange *ex);
  */
 bool authorize_origin(struct api_worker *worker, struct exchange *ex);
 /*
+ * Protects against DNS rebinding, by which a web page reaches a loopback port under its own host name. If a
+ * request that needs no credentials has such a Host header, sends an error response and returns false.
+ */
+bool authorize_host(struct api_worker *worker, struct exchange *ex);
+/*
  * Checks that the caller has the role that the decoded request needs. If not, fails the call and returns
  * false.
  */

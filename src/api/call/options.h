@@ -47,6 +47,9 @@ struct api_options {
     bool client_cert_required;
     bool is_private;        /* The agent serves only the command of `exec`. */
     bool public_admin_port; /* The rules in `auth` do not apply to the admin port, which is read-only. */
+    /* Whether the client ports and the admin port require a local Host header; see authorize_host(). */
+    bool checks_host;
+    bool admin_checks_host;
     struct kube *kube; /* The Kubernetes client, which runs on worker 0. NULL if Kubernetes is not enabled. */
     const char *kube_error;        /* Why `kube` is NULL although kube.enable is set, or NULL. */
     struct kube_cache *kube_cache; /* If NULL, every GetPods call queries the API server. */

@@ -393,6 +393,11 @@ static void fail_unknown(const struct rest *rest, struct exchange *ex, const str
     }
 }
 
+static bool is_health_check(const struct exchange *ex)
+{
+    return str_eq(ex->path, STR("/livez")) || str_eq(ex->path, STR("/readyz"));
+}
+
 /*
  * Returns whether the request may proceed, and sends the error response if not. `route` is NULL for an
  * unknown path. Such a request is still authenticated, so that an anonymous caller cannot discover which
@@ -401,6 +406,11 @@ static void fail_unknown(const struct rest *rest, struct exchange *ex, const str
 static bool is_allowed(const struct rest *rest, const struct rest_route *route, struct exchange *ex,
                        struct api_worker *worker)
 {
+    const struct api_options *options = &worker->api->options;
+    bool checks_host = rest == worker->api->admin ? options->admin_checks_host : options->checks_host;
+    if (checks_host && !is_health_check(ex) && !authorize_host(worker, ex)) {
+        return false;
+    }
     if (route != NULL && route->page != NULL) {
         return route->page->role == AUTH_NOBODY || authorize_caller(worker, ex);
     }

@@ -52,7 +52,7 @@ static void check_rows(preset_function *apply, const struct preset_row *rows, si
 static void monitor_serves_only_the_admin_port_for_a_shared_store(void **state)
 {
     static const struct preset_row rows[] = {
-        {{STORE}, "bind=127.0.0.1 admin=9780 grpc=0 http=0 threads=1 kube=0 log=info"},
+        {{STORE}, "bind=localhost admin=9780 grpc=0 http=0 threads=1 kube=0 log=info"},
         {{"EA_STORE=redis://db.invalid"}, "admin=9780"},
         {{"EA_DRIVER=kubernetes"}, "admin=9780"},
         {{NULL}, "monitor requires the application's store"},
@@ -66,7 +66,7 @@ static void monitor_serves_only_the_admin_port_for_a_shared_store(void **state)
 static void exec_requires_an_explicit_store(void **state)
 {
     static const struct preset_row rows[] = {
-        {{STORE}, "bind=127.0.0.1 admin=-1 grpc=1 http=1 threads=1 kube=0 log=warning"},
+        {{STORE}, "bind=localhost admin=-1 grpc=1 http=1 threads=1 kube=0 log=warning"},
         {{"EA_DRIVER=embedded"}, "grpc=1 http=1"},
         {{"EA_REDIS_URLS=redis://db.invalid"}, "grpc=1 http=1"},
         {{NULL}, "exec requires a store"},
@@ -79,6 +79,9 @@ static void an_explicit_setting_is_kept_or_reported(void **state)
 {
     static const struct preset_row rows[] = {
         {{STORE, "EA_BIND=0.0.0.0"}, "bind=0.0.0.0"},
+        {{STORE, "EA_DEFAULT_BIND=::"}, "bind=localhost"},
+        {{STORE, "EA_DEFAULT_BIND=unix:/nonexistent"}, "bind=localhost"},
+        {{STORE, "EA_AUTH_TOKENS_FILE=tokens"}, "bind=localhost"},
         {{STORE, "EA_THREADS=3"}, "threads=3"},
         {{STORE, "EA_KUBE_ENABLE=true"}, "kube=1"},
         {{STORE, "EA_BIND=unix:/nonexistent"}, "cannot listen on a Unix socket"},

@@ -63,7 +63,7 @@ static void an_exposed_address_is_reported_once(void **state)
 {
     static const struct {
         const char *bind;
-        bool is_local, is_private, is_monitor, is_passed;
+        bool is_local, is_private, is_monitor, is_passed, is_default;
         bool has_tokens, has_ca, is_optional;
         bool is_open, overrides; /* The expected warnings. */
     } rows[] = {
@@ -79,6 +79,8 @@ static void an_exposed_address_is_reported_once(void **state)
         {"::", .has_tokens = true, .is_passed = true},
         {"0.0.0.0", .has_tokens = true, .is_passed = true},
         {HOST, .has_tokens = true, .is_passed = true},
+        {"localhost", .has_tokens = true, .is_passed = true, .overrides = true},
+        {"localhost", .is_default = true, .is_passed = true, .is_open = true},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         char file[] = "file";
@@ -86,6 +88,7 @@ static void an_exposed_address_is_reported_once(void **state)
                                 .auth_tokens_file = rows[i].has_tokens ? file : NULL,
                                 .tls_client_ca = rows[i].has_ca ? file : NULL,
                                 .tls_client_optional = rows[i].is_optional};
+        config.origin[CONFIG_SETTING_bind] = rows[i].is_default ? NULL : file;
         struct agent_worker worker = {.n_listeners = 2};
         const struct private_port port = {0};
         const struct agent agent = {.config = &config,
@@ -102,11 +105,58 @@ static void an_exposed_address_is_reported_once(void **state)
     }
 }
 
+static void ports_on_localhost_are_reported(void **state)
+{
+    static const struct {
+        const char *level, *ports; /* NULL if nothing is logged. */
+        const char *bind;
+        int http, admin;
+        int passed[2];
+        bool is_explicit, is_private, is_monitor;
+    } rows[] = {
+        {"warning", "1,2,3", "localhost", 2, 3},
+        {"warning", "1", "localhost", 1, CONFIG_NO_PORT},
+        {"warning", "3", "localhost", 2, 3, .passed = {1, 2}},
+        {NULL, NULL, "localhost", 2, CONFIG_NO_PORT, .passed = {1, 2}},
+        {"info", "1,2,3", "localhost", 2, 3, .is_explicit = true},
+        {"info", "3", "localhost", 1, 3, .passed = {1}, .is_private = true},
+        {"info", "3", "localhost", 2, 3, .is_monitor = true},
+        {NULL, NULL, "127.0.0.1", 2, 3, .is_explicit = true},
+        {NULL, NULL, "::", 2, 3},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        char origin[] = "EA_BIND";
+        char line[256];
+        struct config config = {.bind = (char *)rows[i].bind,
+                                .grpc_enable = !rows[i].is_monitor,
+                                .http_enable = !rows[i].is_monitor};
+        config.origin[CONFIG_SETTING_bind] = rows[i].is_explicit ? origin : NULL;
+        struct agent_worker worker = {.n_listeners = 0};
+        const struct private_port port = {0};
+        const struct agent agent = {.config = &config,
+                                    .workers = &worker,
+                                    .private_port = rows[i].is_private ? &port : NULL,
+                                    .is_monitor = rows[i].is_monitor,
+                                    .passed = {{.port = rows[i].passed[0]}, {.port = rows[i].passed[1]}},
+                                    .n_passed = rows[i].passed[0] != 0 ? 2 : 0};
+        fixture_init();
+        agent_log_listeners(&agent, 1, rows[i].http, rows[i].admin);
+        assert_row(i, count_logged(LOCALHOST_NOTICE) == (rows[i].level != NULL));
+        if (rows[i].level != NULL) {
+            (void)snprintf(line, sizeof line, "%s agent: " LOCALHOST_NOTICE " ports=\"%s\"", rows[i].level,
+                           rows[i].ports);
+            assert_row(i, count_logged(line) == 1);
+        }
+        fixture_fini();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_change_of_the_store_is_logged_once),
         cmocka_unit_test(an_exposed_address_is_reported_once),
+        cmocka_unit_test(ports_on_localhost_are_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

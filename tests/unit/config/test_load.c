@@ -20,7 +20,7 @@ static void defaults_of_production_are_those_that_are_documented(void **state)
     assert_int_equal(c->lease_min_term_us, 1000 * 1000);
     assert_int_equal(c->lease_max_term_us, CONFIG_HOUR_US);
     assert_string_equal(c->embedded_path, "/var/lib/election-agent");
-    assert_int_equal(c->embedded_sync, CONFIG_SYNC_PROCESS);
+    assert_int_equal(c->embedded_sync, CONFIG_SYNC_POWER);
     assert_true(c->kube_enable);
     assert_true(c->grpc_enable);
     assert_int_equal(c->grpc_port, 443);
@@ -29,7 +29,7 @@ static void defaults_of_production_are_those_that_are_documented(void **state)
     assert_int_equal(c->grpc_max_connection_age_grace_us, 30 * CONFIG_SECOND_US);
     assert_true(c->http_enable);
     assert_int_equal(c->http_port, 80);
-    assert_string_equal(c->bind, "::");
+    assert_string_equal(c->bind, "localhost");
     assert_true(c->metric_enable);
     assert_int_equal(c->metric_request_duration_buckets.n, 11);
     assert_true(c->metric_request_duration_buckets.seconds[0] == 0.0005);
@@ -37,11 +37,37 @@ static void defaults_of_production_are_those_that_are_documented(void **state)
     assert_int_equal(c->admin_port, CONFIG_NO_PORT);
     assert_int_equal(c->limits_connections, 100000);
     assert_int_equal(c->limits_streams, 1000);
+    assert_int_equal(c->limits_all_streams, 100000);
     assert_int_equal(c->limits_rate, 0);
     assert_int_equal(c->shutdown_timeout_us, 20 * CONFIG_SECOND_US);
     assert_null(c->config_file);
     assert_null(c->origin[CONFIG_SETTING_grpc_port]);
     loaded_fini(&l);
+}
+
+#define TLS_FILES "EA_TLS_CERT=cert", "EA_TLS_KEY=key"
+
+static void the_default_address_depends_on_authentication(void **state)
+{
+    static const struct {
+        const char *env[5];
+        const char *bind;
+    } rows[] = {
+        {{"EA_AUTH_TOKENS_FILE=tokens"}, "::"},
+        {{TLS_FILES}, "localhost"},
+        {{TLS_FILES, "EA_TLS_CLIENT_CA=ca"}, "::"},
+        {{TLS_FILES, "EA_TLS_CLIENT_CA=ca", "EA_TLS_CLIENT_OPTIONAL=true"}, "localhost"},
+        {{"EA_AUTH_TOKENS_FILE=tokens", "EA_BIND=localhost"}, "localhost"},
+        {{"EA_DEFAULT_BIND=::"}, "::"},
+        {{"EA_DEFAULT_BIND=::", "EA_BIND=127.0.0.1"}, "127.0.0.1"},
+        {{"EA_DEFAULT_BIND=localhost", "EA_AUTH_TOKENS_FILE=tokens"}, "localhost"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct loaded l;
+        expect_loaded(&l, .env = rows[i].env);
+        assert_string_equal(l.config->bind, rows[i].bind);
+        loaded_fini(&l);
+    }
 }
 
 static void development_needs_no_rights(void **state)
@@ -453,6 +479,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(defaults_of_production_are_those_that_are_documented),
+        cmocka_unit_test(the_default_address_depends_on_authentication),
         cmocka_unit_test(development_needs_no_rights),
         cmocka_unit_test(unsupported_sources_win),
         cmocka_unit_test(the_last_of_equal_flags_wins),

@@ -85,13 +85,15 @@ static void no_value_is_longer_than_a_path(void **state)
 static void addresses_are_of_ip_or_of_a_unix_socket(void **state)
 {
     const struct config_row *row = row_of("bind");
-    const char *words = "expected an IP address such as 127.0.0.1 or ::, or unix:/path";
+    const char *words = "expected localhost, an IP address such as 127.0.0.1 or ::, or unix:/path";
     check_prints(row, "::", "::");
     check_prints(row, "0.0.0.0", "0.0.0.0");
     check_prints(row, "fe80::1", "fe80::1");
     check_prints(row, "unix:/run/a.sock", "unix:/run/a.sock");
     check_refused(row, "", words);
-    check_refused(row, "localhost", words);
+    check_prints(row, "localhost", "localhost");
+    check_refused(row, "localhost:80", words);
+    check_refused(row, "agent.example", words);
     check_refused(row, "[::1]", words);
     check_refused(row, "127.0.0.1:80", words);
     check_refused(row, "256.0.0.1", words);
