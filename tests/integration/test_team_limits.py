@@ -3,9 +3,11 @@ import contextlib
 import socket
 import time
 
+import grpc
 import pytest
 
 from harness.callers import Callers
+from harness.holders import Holder
 from harness.postgres import Postgres
 
 LEASE = {"candidate": "a", "term": 600000}
@@ -77,3 +79,22 @@ def test_a_connection_that_is_closed_before_any_request_is_logged(agents):
         agent.wait_for(connect, "the warning")
     line = rejections(agent, "connection")[0]
     assert line["limit"] == "limits.caller_connections" and line["client"].startswith("127.0.0.1:")
+
+
+def test_leaders_keep_their_leases_at_the_stream_limit(agents):
+    agent = agents(LIMIT_ALL_STREAMS=4).start()
+    tokens = [int(agent.json("POST", f"/election/job{i}", LEASE)[1]["token"]) for i in range(2)]
+    waiting = {**LEASE, "wait": 1}
+    with contextlib.ExitStack() as cleanup:
+        def hold(**fields):
+            holder = Holder(agent, **fields)
+            cleanup.callback(holder.vanish)
+            return holder
+
+        for i in range(4):
+            hold(election=f"leak{i}").wait("elected")
+        assert agent.http("POST", "/election/other", waiting)[0] == 429
+        assert agent.http("PATCH", "/election/job0", {"leader": "a", "term": 600000})[0] == 200
+        assert agent.json("POST", "/election/job0", waiting)[1]["elected"]
+        assert hold(election="job0", token=tokens[0]).wait("renewed").token == tokens[0]
+        assert hold(election="job1", token=tokens[1]).stream.code() == grpc.StatusCode.RESOURCE_EXHAUSTED, "the reserve is bounded"
