@@ -19,7 +19,7 @@ PACKAGE = "kubernetes-server=1.34"
 ADMIN = "admin-token"
 PLURALS = {"Role": "roles", "RoleBinding": "rolebindings", "ServiceAccount": "serviceaccounts", "Secret": "secrets",
            "PodDisruptionBudget": "poddisruptionbudgets", "NetworkPolicy": "networkpolicies", "StatefulSet": "statefulsets",
-           "HorizontalPodAutoscaler": "horizontalpodautoscalers", "ResourceQuota": "resourcequotas",
+           "HorizontalPodAutoscaler": "horizontalpodautoscalers", "ResourceQuota": "resourcequotas", "PersistentVolumeClaim": "persistentvolumeclaims",
            **{kind: resource.plural for kind, resource in BY_KIND.items()}}
 
 

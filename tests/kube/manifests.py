@@ -122,6 +122,8 @@ FUNCTIONS = {
     "default": lambda fallback, value: value or fallback,
     "dict": lambda *pairs: dict(zip(pairs[::2], pairs[1::2])),
     "dig": dig,
+    "div": lambda a, b: a // b,
+    "float64": lambda text: float(text or 0),
     "fromYaml": load,
     "fromYamlArray": load,
     "has": lambda item, items: item in items,
@@ -130,6 +132,12 @@ FUNCTIONS = {
     "list": lambda *items: list(items),
     "lookup": lambda *what: {},
     "mergeOverwrite": lambda *tables: functools.reduce(merged, tables),
+    "max": max,
+    "mulf": lambda a, b: a * b,
+    "regexFind": lambda pattern, text: match[0] if (match := re.search(pattern, text)) else "",
+    "sub": lambda a, b: a - b,
+    "trimPrefix": lambda prefix, text: text.removeprefix(prefix),
+    "trimSuffix": lambda suffix, text: text.removesuffix(suffix),
     "printf": lambda pattern, *values: pattern % values,
     "set": lambda table, key, value: table.update({key: value}),
     "ternary": lambda yes, no, condition: yes if condition else no,
@@ -170,7 +178,7 @@ class Renderer:
 
     def call(self, name, arguments):
         if name == "include":
-            return self.render(self.defined[arguments[0]], {".": arguments[1]}).strip()
+            return self.render(self.defined[arguments[0]], {".": arguments[1], "$": arguments[1]}).strip()
         assert name in FUNCTIONS, f"not understood: {name}"
         return FUNCTIONS[name](*arguments)
 

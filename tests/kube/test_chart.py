@@ -12,7 +12,7 @@ from harness.previous import SAMPLE, released_file
 from harness.servers import program
 from harness.version import VERSION
 from manifests import CHART, chart
-from test_manifests import helm, of_kind, the_agent
+from test_manifests import LIMITS, helm, limits_of, of_kind, the_agent
 
 pytestmark = pytest.mark.thorough
 
@@ -84,6 +84,18 @@ def test_an_existing_service_account_and_a_cpu_target(render):
     assert not of_kind(objects, "ServiceAccount") and the_agent(objects)[0]["serviceAccountName"] == "mine"
     assert of_kind(objects, "HorizontalPodAutoscaler")[0]["spec"]["metrics"] == [
         {"type": "Resource", "resource": {"name": "cpu", "target": {"type": "Utilization", "averageUtilization": 80}}}]
+
+
+@pytest.mark.parametrize("values, streams, elections", LIMITS)
+def test_helm_computes_the_limits(render, values, streams, elections):
+    assert limits_of(render(values)) == (streams, elections)
+
+
+def test_the_claim_takes_its_class_and_size_from_the_values(render):
+    objects = render({"driver": "embedded", "persistence": {"storageClassName": "fast", "size": "5Gi"}, "podSecurityContext": {"fsGroup": 2000}})
+    (claim,) = of_kind(objects, "PersistentVolumeClaim")
+    assert (claim["spec"]["storageClassName"], claim["spec"]["resources"]["requests"]) == ("fast", {"storage": "5Gi"})
+    assert the_agent(objects)[0]["securityContext"]["fsGroup"] == 2000
 
 
 @pytest.mark.parametrize("release", SAMPLE)

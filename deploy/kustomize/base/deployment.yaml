@@ -48,6 +48,10 @@ spec:
               value: election-agent
             - name: EA_ADMIN_PORT
               value: "9090"
+            - name: EA_BIND
+              value: "::"
+            - name: EA_LIMIT_ALL_STREAMS # fits the memory limit, so change both together
+              value: "10240"
           ports:
             - name: grpc
               containerPort: 443

@@ -8,6 +8,9 @@ spec:
     spec:
       containers:
         - name: election-agent
+          env:
+            - name: EA_LIMIT_ALL_STREAMS # fits the memory limit, so change both together
+              value: "43008"
           resources:
             requests:
               cpu: "1"

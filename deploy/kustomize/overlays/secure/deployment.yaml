@@ -8,6 +8,8 @@ spec:
       containers:
         - name: election-agent
           env:
+            - name: EA_LIMIT_ALL_STREAMS # a connection needs more memory with TLS
+              value: "4096"
             - name: EA_TLS_CERT
               value: /run/tls/tls.crt
             - name: EA_TLS_KEY
