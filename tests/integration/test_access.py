@@ -366,7 +366,9 @@ def test_stream_limits(site, protocol, limit):
     site = site({"other": "admin *"}, **{f"LIMIT_{limit.upper()}": 1})
     client = site.client(protocol, "root")
     held = client.start("Observe", kind="orders").wait("complete")
-    assert outcomes(client) == expect(lambda row: not row.stream, f"limits.{limit}")
+    assert outcomes(client, ["Campaign that waits"]) == {"Campaign that waits": f"limits.{limit}"}
+    reserve = {"Campaign that waits": "served"} if limit == "all_streams" else {}  # the row "Campaign" elects this candidate
+    assert outcomes(client) == expect(lambda row: not row.stream, f"limits.{limit}") | reserve
     assert outcomes(site.client(protocol, "other"), ["Observe"]) == {"Observe": "served" if limit == "caller_streams" else "limits.all_streams"}
     held.close()
     for key in [key for key, row in TABLE.items() if row.stream] + ["Observe"]:

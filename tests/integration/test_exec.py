@@ -226,7 +226,7 @@ def test_the_dotenv_file_of_the_application_is_not_read(tmp_path):
 
 def test_the_defaults_of_a_private_agent_can_be_printed():
     printed = run("--store=memory", "--print-config").stdout
-    assert all(text in printed for text in ("threads: 1", "log_level: warning", "127.0.0.1"))
+    assert all(text in printed for text in ("threads: 1", "log_level: warning", "bind: localhost"))
     assert "election-agent exec --store=URL" in run("--help").stdout
 
 
