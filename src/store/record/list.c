@@ -52,11 +52,18 @@ void cas_list_forget(struct cas_entry *entry)
 
 /* --- pages --- */
 
+/* A write-back (H4) stores the rest of the hold-off in the lease, so this process need not know its length. */
+static bool is_held_off(const struct cas_view *view, struct mono now)
+{
+    return (view->record.inherited || !view->record.settled) && view_lease(view, now).is_overdue;
+}
+
 static void list_leaders(const struct cas_store *store, struct election_request *request)
 {
     struct election_list *list = &request->list;
     size_t limit = request->page_size < store->entries.nodes ? request->page_size : store->entries.nodes;
     list->leaders = arena_alloc(request->arena, (limit + 1) * sizeof *list->leaders);
+    struct mono now = loop_now(store->loop);
     struct tree_cursor cursor;
     tree_seek(&cursor, store->leaders, &(struct election_name){request->kind, request->after}, compare_name);
     for (const struct tree_node *node; (node = tree_next(&cursor)) != NULL;) {
@@ -64,7 +71,7 @@ static void list_leaders(const struct cas_store *store, struct election_request 
         if (!str_eq(view_kind(view), request->kind)) {
             break;
         }
-        if (!view_has_active_lease(view, loop_now(store->loop))) {
+        if (!view_has_active_lease(view, now)) {
             continue;
         }
         if (list->n == limit) {
@@ -76,7 +83,7 @@ static void list_leaders(const struct cas_store *store, struct election_request 
             .leader = arena_str(request->arena, view_leader(view)),
             .token = view->token,
             .metadata = arena_str(request->arena, view->record.metadata),
-            .is_held_off = view->record.inherited && view_lease(view, loop_now(store->loop)).is_overdue,
+            .is_held_off = is_held_off(view, now),
         };
     }
 }
