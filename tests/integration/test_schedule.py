@@ -380,7 +380,7 @@ def test_jobs_lists_each_state_and_forgets(target, tmp_path):
     assert ctl("run", "good", NOON, "--", "false") == (0, "", "")
     assert ctl("run", "slow", NOON, "--", "true") == (0, "", "")
     code, rows = jobs(*target)
-    assert code == YES and set(rows) == {"busy", "slow"}
+    assert code == YES and set(rows) == {"busy", "good", "slow"}
 
 
 @pytest.mark.parametrize("target", ["redis", pytest.param("postgres", marks=pytest.mark.thorough)], indirect=True)
@@ -397,7 +397,7 @@ def test_a_retired_job_is_listed_after_an_invocation_that_does_not_start_it(agen
     if expected == "paused":
         assert Electctl(agent).run("jobs", "pause", "job", "--for=30d")[0] == YES
     assert Electctl(agent).run("jobs", "forget", "job")[0] == YES and state(agent) is None
-    assert run_once(agent, "job", NOON, "--", "echo", "ran") == (status, "") and state(agent) == expected
+    assert run_once(agent, "job", NOON, "--wait=2s", "--", "echo", "ran") == (status, "") and state(agent) == expected
 
 
 def test_a_job_that_was_overdue_before_a_pause_stays_overdue(agent, clock):

@@ -66,8 +66,9 @@ func (p *plan) decide(stored record, now millis) decision {
 	scheduled := p.latest(now)
 	r := p.registered(stored, scheduled)
 	// A process that starts lists a retired job again. An old replica must not do that.
-	p.wasListed = p.wasListed || !r.forgotten
-	if !p.wasListed {
+	if stored != (record{}) && !stored.forgotten {
+		p.wasListed = true
+	} else if !p.wasListed {
 		r.forgotten = false
 	}
 	p.requestedAt = r.requestedAt

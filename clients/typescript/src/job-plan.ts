@@ -73,8 +73,8 @@ export class Plan {
     let scheduled = this.latest(now)
     let record = this.#registered(stored ?? EMPTY_RECORD, scheduled)
     // A process that starts lists a retired job again. An old replica must not do that.
-    this.#wasListed ||= !record.forgotten
-    if (!this.#wasListed) record = { ...record, forgotten: false }
+    if (stored && !stored.forgotten) this.#wasListed = true
+    else if (!this.#wasListed) record = { ...record, forgotten: false }
     if (!this.#hasLostAttempt(record.attempt, now)) this.#seen = record.attempt
 
     // Only shortly after a scheduled time, so that a process whose own clock is far behind does not

@@ -85,8 +85,9 @@ final class JobPlan {
     long scheduled = latest(now);
     JobRecord record = registered(stored, scheduled);
     // A process that starts lists a retired job again. An old replica must not do that.
-    wasListed |= !record.forgotten;
-    if (!wasListed) {
+    if (stored != JobRecord.NONE && !stored.forgotten) {
+      wasListed = true;
+    } else if (!wasListed) {
       record = record.copy();
       record.forgotten = false;
     }
