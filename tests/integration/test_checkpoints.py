@@ -45,7 +45,7 @@ def test_an_idle_agent_writes_a_campaigns_metadata_once_the_journal_is_writable(
     journal.mkdir()
     assert campaign(agent, "job", "a", 60000, metadata="10.0.0.1:80")[1]["elected"]
     journal.rmdir()
-    wait_for(lambda: journal.exists() and journal.read_text().endswith("\n"), "the retry")
+    wait_for(lambda: journal.exists() and "\n" in journal.read_text(), "the retry")
     agent.kill()
     agent.start()
     assert agent.json("GET", "/election/job")[1]["metadata"] == "10.0.0.1:80"

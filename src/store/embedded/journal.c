@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <libgen.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -14,13 +13,21 @@
 
 #include "base/file.h"
 #include "base/log.h"
+#include "base/map.h"
 #include "base/mem.h"
+#include "base/random.h"
 
 #define CHECKSUM_DIGITS 16
 #define FILE_MODE       0600
+#define READ_BYTES      ((size_t)64 * 1024)
 
 /* The file is compacted when it exceeds this size and has also doubled since the last compaction. */
 #define COMPACT_BYTES ((size_t)1024 * 1024)
+
+/* The file grows in steps of this size. A sync that changes the file's size also has to write its inode. */
+#define PADDING_BYTES ((size_t)64 * 1024)
+
+#define DAMAGED_LINES_LOGGED 10
 
 /* The maximum size of a journal that is read. A valid journal never gets this large. */
 #define FILE_BYTES_MAX ((off_t)1024 * 1024 * 1024)
@@ -30,9 +37,34 @@ _Static_assert(CHECKPOINT_BYTES_MAX == METADATA_BYTES_MAX, "attachments share on
 
 /* --- entries --- */
 
-static void compute_checksum(struct str text, char out[CHECKSUM_DIGITS + 1])
+static void compute_checksum(struct str text, char out[CHECKSUM_DIGITS])
 {
-    (void)snprintf(out, CHECKSUM_DIGITS + 1, "%016" PRIx64, (uint64_t)XXH64(text.p, text.n, 0));
+    uint64_t hash = XXH64(text.p, text.n, 0);
+    for (size_t i = CHECKSUM_DIGITS; i-- > 0; hash >>= 4) {
+        out[i] = "0123456789abcdef"[hash & 15];
+    }
+}
+
+/* Returns the part of a line after its checksum. */
+static struct str body_of(struct str line)
+{
+    return line.n > CHECKSUM_DIGITS ? str_from(line.p + CHECKSUM_DIGITS + 1, line.n - CHECKSUM_DIGITS - 1)
+                                    : STR("");
+}
+
+static bool matches_checksum(struct str line)
+{
+    char checksum[CHECKSUM_DIGITS];
+    compute_checksum(body_of(line), checksum);
+    return line.n > CHECKSUM_DIGITS && line.p[CHECKSUM_DIGITS] == ' ' &&
+           memcmp(line.p, checksum, sizeof checksum) == 0;
+}
+
+static enum attachment_type type_of(struct str field)
+{
+    return str_eq(field, STR("metadata"))     ? ATTACHMENT_METADATA
+           : str_eq(field, STR("checkpoint")) ? ATTACHMENT_CHECKPOINT
+                                              : JOURNAL_OPTIONS;
 }
 
 static bool is_literal(unsigned char byte)
@@ -42,8 +74,9 @@ static bool is_literal(unsigned char byte)
 
 static void write_attachment(const struct journal_entry *entry, struct buf *out)
 {
-    buf_format(out, "%s\t%" PRIu64 " ", entry->type == ATTACHMENT_METADATA ? "metadata" : "checkpoint",
-               entry->stamp);
+    buf_add_str(out, entry->type == ATTACHMENT_METADATA ? STR("metadata\t") : STR("checkpoint\t"));
+    buf_add_u64(out, entry->stamp);
+    buf_add_str(out, STR(" "));
     buf_add_percent(out, entry->text, is_literal);
 }
 
@@ -67,9 +100,13 @@ static bool read_options(struct str options, struct str locked, struct str leade
 void journal_entry_format(const struct journal_entry *entry, struct buf *out)
 {
     char options[ELECTION_OPTIONS_TEXT_BYTES];
-    char checksum[CHECKSUM_DIGITS + 1];
     size_t at = out->n;
-    buf_format(out, "%*s %.*s/%.*s\t", CHECKSUM_DIGITS, "", STR_ARG(entry->kind), STR_ARG(entry->election));
+    memset(buf_reserve(out, CHECKSUM_DIGITS + 1), ' ', CHECKSUM_DIGITS + 1);
+    out->n += CHECKSUM_DIGITS + 1;
+    buf_add_str(out, entry->kind);
+    buf_add_str(out, STR("/"));
+    buf_add_str(out, entry->election);
+    buf_add_str(out, STR("\t"));
     if (entry->type == JOURNAL_OPTIONS) {
         int n = election_options_are_set(&entry->options)
                     ? (int)election_options_format(&entry->options, options)
@@ -78,31 +115,22 @@ void journal_entry_format(const struct journal_entry *entry, struct buf *out)
     } else {
         write_attachment(entry, out);
     }
-    size_t from = at + CHECKSUM_DIGITS + 1;
-    compute_checksum((struct str){out->p + from, out->n - from}, checksum);
-    memcpy(out->p + at, checksum, CHECKSUM_DIGITS);
+    compute_checksum(body_of(str_from(out->p + at, out->n - at)), out->p + at);
     buf_add(out, "\n", 1);
 }
 
-bool journal_entry_parse(struct str text, struct journal_entry *out)
+bool journal_entry_parse(struct str line, struct journal_entry *out)
 {
-    char checksum[CHECKSUM_DIGITS + 1];
     struct journal_entry entry = {.locked_until = {0}};
-    struct str stored_checksum;
+    struct str text = body_of(line);
     struct str options;
     struct str locked;
-    if (!str_split(&text, ' ', &stored_checksum) || text.p == NULL) {
-        return false;
-    }
-    compute_checksum(text, checksum);
-    if (!str_eq(stored_checksum, str_of(checksum)) || !str_split(&text, '/', &entry.kind) ||
+    if (!matches_checksum(line) || !str_split(&text, '/', &entry.kind) ||
         !str_split(&text, '\t', &entry.election) || !str_split(&text, '\t', &options) ||
         !str_split(&text, ' ', &locked) || text.p == NULL) {
         return false;
     }
-    entry.type = str_eq(options, STR("metadata"))     ? ATTACHMENT_METADATA
-                 : str_eq(options, STR("checkpoint")) ? ATTACHMENT_CHECKPOINT
-                                                      : JOURNAL_OPTIONS;
+    entry.type = type_of(options);
     bool valid = entry.type == JOURNAL_OPTIONS ? read_options(options, locked, text, &entry)
                                                : read_attachment(locked, text, &entry);
     if (!valid || name_check_kind(entry.kind, NULL) != EA_OK ||
@@ -113,71 +141,103 @@ bool journal_entry_parse(struct str text, struct journal_entry *out)
     return true;
 }
 
-struct numbered_entry {
-    struct journal_entry entry;
-    size_t position;
+/* --- finding the current entries --- */
+
+/* The last valid line of one election and type. */
+struct latest_line {
+    struct map_node node;
+    struct latest_line *next; /* in file order */
+    struct str name;          /* KIND/ELECTION */
+    enum attachment_type type;
+    struct str line;
+    bool is_deletion;
 };
 
-static int by_election(const void *a, const void *b)
+static struct str name_of(struct str line, enum attachment_type *type)
 {
-    const struct numbered_entry *x = a;
-    const struct numbered_entry *y = b;
-    int order = str_cmp(x->entry.kind, y->entry.kind);
-    if (order == 0) {
-        order = str_cmp(x->entry.election, y->entry.election);
-    }
-    if (order == 0) {
-        order = (int)x->entry.type - (int)y->entry.type;
-    }
-    return order != 0 ? order : x->position < y->position ? -1 : 1;
+    struct str rest = body_of(line);
+    struct str name = STR("");
+    struct str field = STR("");
+    (void)(str_split(&rest, '\t', &name) && str_split(&rest, '\t', &field));
+    *type = type_of(field);
+    return name;
 }
 
-static int by_position(const void *a, const void *b)
+static bool is_replaced(const struct map *seen, const struct latest_line *line)
 {
-    return ((const struct numbered_entry *)a)->position < ((const struct numbered_entry *)b)->position ? -1
-                                                                                                       : 1;
-}
-
-static size_t keep_latest(struct numbered_entry *items, size_t n)
-{
-    size_t n_kept = 0;
-    for (size_t i = 0; i < n; i++) {
-        const struct journal_entry *entry = &items[i].entry;
-        bool last = i + 1 == n || items[i + 1].entry.type != entry->type ||
-                    !str_eq(items[i + 1].entry.kind, entry->kind) ||
-                    !str_eq(items[i + 1].entry.election, entry->election);
-        if (last && (election_options_are_set(&entry->options) || entry->text.n > 0)) {
-            items[n_kept++] = items[i];
+    uint64_t hash = line->node.hash;
+    for (struct map_node *node = map_first(seen, hash); node != NULL; node = map_next(node, hash)) {
+        const struct latest_line *later = CONTAINER_OF(node, struct latest_line, node);
+        if (later->type == line->type && str_eq(later->name, line->name)) {
+            return true;
         }
     }
-    return n_kept;
+    return false;
+}
+
+/* Returns the offset at which the last line of `text` starts. */
+static size_t last_line_start(struct str text)
+{
+    const char *newline = text.n > 0 ? memrchr(text.p, '\n', text.n) : NULL;
+    return newline != NULL ? (size_t)(newline - text.p) + 1 : 0;
+}
+
+/*
+ * Visits the last valid line of each election and type, unless it records a deletion. The search runs backward, so
+ * that replaced lines, which are the majority in a busy journal, need not be parsed.
+ */
+static void for_each_current_line(struct str text, void (*visit)(void *arg, struct str line), void *arg)
+{
+    struct latest_line *first = NULL;
+    struct map seen;
+    struct rng rng;
+    map_init(&seen);
+    rng_seed_system(&rng);
+    uint64_t seed = rng_next(&rng);
+    while (text.n > 0) {
+        size_t start = last_line_start(text);
+        struct latest_line found = {.next = first, .line = str_from(text.p + start, text.n - start)};
+        struct journal_entry entry;
+        text.n = start > 0 ? start - 1 : 0;
+        found.name = name_of(found.line, &found.type);
+        found.node.hash = str_hash(found.name, seed);
+        if (!is_replaced(&seen, &found) && journal_entry_parse(found.line, &entry)) {
+            found.is_deletion = !election_options_are_set(&entry.options) && entry.text.n == 0;
+            first = mem_dup(&found, sizeof found);
+            map_add(&seen, &first->node, found.node.hash);
+        }
+    }
+    map_fini(&seen);
+    while (first != NULL) {
+        struct latest_line *latest = first;
+        first = latest->next;
+        if (!latest->is_deletion) {
+            visit(arg, latest->line);
+        }
+        mem_free(latest);
+    }
+}
+
+struct entry_visitor {
+    void (*visit)(void *arg, const struct journal_entry *entry);
+    void *arg;
+};
+
+static void visit_entry(void *arg, struct str line)
+{
+    const struct entry_visitor *visitor = arg;
+    char decoded[ENCODED_BYTES_MAX];
+    struct journal_entry entry;
+    if (journal_entry_parse(line, &entry)) {
+        entry.text = str_from(decoded, str_percent_decode(entry.text, decoded));
+        visitor->visit(visitor->arg, &entry);
+    }
 }
 
 void journal_for_each_entry(struct str text, void (*visit)(void *arg, const struct journal_entry *entry),
                             void *arg)
 {
-    struct buf buf = BUF_EMPTY;
-    struct str line;
-    for (size_t at = 0; str_split(&text, '\n', &line); at++) {
-        struct numbered_entry item = {.position = at};
-        if (journal_entry_parse(line, &item.entry)) {
-            buf_add(&buf, &item, sizeof item);
-        }
-    }
-    struct numbered_entry *items = (struct numbered_entry *)(void *)buf.p;
-    size_t n = buf.n / sizeof *items;
-    if (n > 0) {
-        qsort(items, n, sizeof *items, by_election);
-        n = keep_latest(items, n);
-        qsort(items, n, sizeof *items, by_position);
-    }
-    for (size_t i = 0; i < n; i++) {
-        char decoded[ENCODED_BYTES_MAX];
-        struct journal_entry entry = items[i].entry;
-        entry.text = str_from(decoded, str_percent_decode(entry.text, decoded));
-        visit(arg, &entry);
-    }
-    buf_fini(&buf);
+    for_each_current_line(text, visit_entry, &(struct entry_visitor){visit, arg});
 }
 
 /* --- the file --- */
@@ -197,31 +257,71 @@ static int report_failure(struct journal *journal, const char *action)
     return errnum;
 }
 
-/* Appends the whole journal to `out`. A missing file counts as empty. Returns false on failure. */
-static bool read_file(struct journal *journal, struct buf *out)
+/* Appends the whole journal to `out`. A missing file counts as empty. Returns 0 or an errno value. */
+static int read_file(const struct journal *journal, struct buf *out)
 {
     struct stat info;
     int fd = open(journal->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0) {
-        return errno == ENOENT;
+        return errno == ENOENT ? 0 : errno;
     }
-    bool ok = fstat(fd, &info) == 0 && S_ISREG(info.st_mode) && info.st_size <= FILE_BYTES_MAX;
-    while (ok) {
-        char *buffer = buf_reserve(out, 65536);
-        ssize_t n = read(fd, buffer, 65536);
-        if (n <= 0 && !(n < 0 && errno == EINTR)) {
-            ok = n == 0;
-            break;
-        }
+    int errnum = 0;
+    if (fstat(fd, &info) != 0) {
+        errnum = errno;
+    } else if (!S_ISREG(info.st_mode)) {
+        errnum = S_ISDIR(info.st_mode) ? EISDIR : EINVAL;
+    } else if (info.st_size > FILE_BYTES_MAX) {
+        errnum = EFBIG;
+    } else {
+        (void)buf_reserve(out, (size_t)info.st_size + READ_BYTES);
+    }
+    for (ssize_t n = 1; errnum == 0 && n != 0;) {
+        n = read(fd, buf_reserve(out, READ_BYTES), READ_BYTES);
+        errnum = n < 0 && errno != EINTR ? errno : 0;
         out->n += n > 0 ? (size_t)n : 0;
     }
     (void)close(fd);
-    return ok;
+    return errnum;
 }
 
-static void format_entry(void *arg, const struct journal_entry *entry)
+static struct str without_padding(struct str text)
 {
-    journal_entry_format(entry, arg);
+    while (text.n > 0 && text.p[text.n - 1] == ' ') {
+        text.n--;
+    }
+    return text;
+}
+
+/* Logs the lines that a compaction is about to drop because of their checksum. */
+static void report_damage(const struct journal *journal, struct str text)
+{
+    uint64_t damaged = 0;
+    struct str line;
+    for (uint64_t number = 1; damaged < DAMAGED_LINES_LOGGED && str_split(&text, '\n', &line); number++) {
+        if (matches_checksum(line) || without_padding(line).n == 0) {
+            continue;
+        }
+        enum attachment_type type;
+        struct str name = name_of(line, &type);
+        name.n = name.n < KIND_BYTES_MAX + 1 + NAME_BYTES_MAX ? name.n : KIND_BYTES_MAX + 1 + NAME_BYTES_MAX;
+        if (text.p ==
+            NULL) { /* The line has no newline, which is the normal result of a crash during a write. */
+            log_info("store", "skipping an incomplete last line of the options file",
+                     LOG_TEXT("file", journal->path), LOG_STR("election", name));
+        } else {
+            log_warning("store",
+                        "skipping a damaged line of the options file; a checkpoint, job record or option may "
+                        "have an older value",
+                        LOG_TEXT("file", journal->path), LOG_UINT("line", number), LOG_STR("election", name));
+            damaged++;
+        }
+    }
+}
+
+static void add_line(void *arg, struct str line)
+{
+    buf_add_str(arg, line);
+    buf_add_str(arg, STR("\n"));
 }
 
 /* Replaces the journal with a new file that has only the current entries. */
@@ -229,7 +329,8 @@ static void compact(struct journal *journal, struct str text)
 {
     char new_path[sizeof journal->path + 8];
     struct buf lines = BUF_EMPTY;
-    journal_for_each_entry(text, format_entry, &lines);
+    report_damage(journal, text);
+    for_each_current_line(text, add_line, &lines);
     (void)snprintf(new_path, sizeof new_path, "%s.new", journal->path);
     int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
     if (fd >= 0 && file_write_all(fd, lines.p, lines.n) && fsync(fd) == 0 &&
@@ -241,6 +342,7 @@ static void compact(struct journal *journal, struct str text)
         journal->directory_synced = false;
         journal->ends_in_line = false;
         journal->bytes = lines.n;
+        journal->padded_bytes = 0;
         journal->compacted_bytes = lines.n;
     } else {
         report_failure(journal, "compact");
@@ -253,21 +355,17 @@ static void compact(struct journal *journal, struct str text)
     buf_fini(&lines);
 }
 
-void journal_open(struct journal *journal, const char *directory, bool sync,
-                  void (*visit)(void *arg, const struct journal_entry *entry), void *arg)
+static bool sync_directory_of(const char *file)
 {
-    struct buf text = BUF_EMPTY;
-    *journal = (struct journal){.fd = -1, .sync = sync};
-    (void)snprintf(journal->path, sizeof journal->path, "%s/leases.options", directory);
-    if (!read_file(journal, &text)) {
-        report_failure(journal, "read");
-    } else if (text.n > 0) {
-        journal->bytes = text.n;
-        journal->ends_in_line = text.p[text.n - 1] != '\n';
-        journal_for_each_entry(buf_str(&text), visit, arg);
-        compact(journal, buf_str(&text));
-    }
-    buf_fini(&text);
+    char path[sizeof((struct journal *)0)->path];
+    (void)snprintf(path, sizeof path, "%s", file);
+    return file_sync_directory(dirname(path));
+}
+
+static bool sync_directory(struct journal *journal)
+{
+    journal->directory_synced = journal->directory_synced || sync_directory_of(journal->path);
+    return journal->directory_synced;
 }
 
 /*
@@ -276,11 +374,37 @@ void journal_open(struct journal *journal, const char *directory, bool sync,
  */
 static bool sync_file(struct journal *journal)
 {
-    if (!journal->directory_synced) {
-        char path[sizeof journal->path];
-        journal->directory_synced = file_sync_directory(dirname(memcpy(path, journal->path, sizeof path)));
+    return sync_directory(journal) && fdatasync(journal->fd) == 0;
+}
+
+enum err journal_open(struct journal *journal, const char *directory, bool sync,
+                      void (*visit)(void *arg, const struct journal_entry *entry), void *arg,
+                      struct error *error)
+{
+    struct buf text = BUF_EMPTY;
+    *journal = (struct journal){.fd = -1, .sync = sync};
+    (void)snprintf(journal->path, sizeof journal->path, "%s/leases.options", directory);
+    int errnum = read_file(journal, &text);
+    if (errnum == 0 && text.n > 0) {
+        journal->ends_in_line = text.p[text.n - 1] != '\n';
+        journal->bytes = text.n;
+        journal_for_each_entry(buf_str(&text), visit, arg);
+        compact(journal, buf_str(&text));
     }
-    return journal->directory_synced && fdatasync(journal->fd) == 0;
+    buf_fini(&text);
+    if (errnum != 0) {
+        char message[128];
+        return error_set(
+            error, EA_IO,
+            "cannot read %s: %s; make it readable, or move it away to start without checkpoints, "
+            "job records and options",
+            journal->path, strerror_r(errnum, message, sizeof message));
+    }
+    /* The previous run may not have synced the old file, so a power failure must not bring it back. */
+    if (journal->fd >= 0 && !sync_directory(journal)) {
+        (void)report_failure(journal, "sync");
+    }
+    return EA_OK;
 }
 
 static bool open_file(struct journal *journal)
@@ -293,17 +417,39 @@ static bool open_file(struct journal *journal)
     return journal->fd >= 0 && lseek(journal->fd, (off_t)journal->bytes, SEEK_SET) >= 0;
 }
 
+/* Adds padding after `end` if the last write has used it up. A failure only makes the next syncs slower. */
+static void pad_file(struct journal *journal, size_t end)
+{
+    if (journal->sync && end >= journal->padded_bytes) {
+        char *padding = memset(mem_alloc(PADDING_BYTES), ' ', PADDING_BYTES);
+        ssize_t n = pwrite(journal->fd, padding, PADDING_BYTES - end % PADDING_BYTES, (off_t)end);
+        journal->padded_bytes = n > 0 ? end + (size_t)n : 0;
+        mem_free(padding);
+    }
+}
+
+/* Removes the padding, and whatever a failed append has left. */
+static void truncate_file(struct journal *journal)
+{
+    (void)!ftruncate(journal->fd, (off_t)journal->bytes);
+    journal->padded_bytes = 0;
+}
+
 int journal_append(struct journal *journal, struct str lines)
 {
     if (!open_file(journal)) {
         return report_failure(journal, "open");
     }
     struct str separator = journal->ends_in_line ? STR("\n") : STR("");
-    if (!file_write_all(journal->fd, separator.p, separator.n) ||
-        !file_write_all(journal->fd, lines.p, lines.n) || (journal->sync && !sync_file(journal))) {
+    size_t end = journal->bytes + separator.n + lines.n;
+    bool written = file_write_all(journal->fd, separator.p, separator.n) &&
+                   file_write_all(journal->fd, lines.p, lines.n);
+    if (written) {
+        pad_file(journal, end);
+    }
+    if (!written || (journal->sync && !sync_file(journal))) {
         int errnum = report_failure(journal, "write");
-        /* Remove any partial line, which would corrupt the next one. */
-        (void)!ftruncate(journal->fd, (off_t)journal->bytes);
+        truncate_file(journal); /* a partial line would corrupt the next one */
         return errnum;
     }
     if (journal->failed) {
@@ -311,10 +457,10 @@ int journal_append(struct journal *journal, struct str lines)
     }
     journal->failed = false;
     journal->ends_in_line = false;
-    journal->bytes += separator.n + lines.n;
+    journal->bytes = end;
     if (journal->bytes > COMPACT_BYTES && journal->bytes > 2 * journal->compacted_bytes) {
         struct buf text = BUF_EMPTY;
-        if (read_file(journal, &text)) {
+        if (read_file(journal, &text) == 0) {
             compact(journal, buf_str(&text));
         }
         buf_fini(&text);
@@ -322,10 +468,33 @@ int journal_append(struct journal *journal, struct str lines)
     return 0;
 }
 
+bool journal_sync_path(const char *path)
+{
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return errno == ENOENT;
+    }
+    /* If a compaction replaces the file meanwhile, it has synced the same entries in the new one. */
+    bool synced = fdatasync(fd) == 0 && sync_directory_of(path);
+    int errnum = errno;
+    (void)close(fd);
+    errno = errnum;
+    return synced;
+}
+
 void journal_close(struct journal *journal)
 {
-    if (journal->fd >= 0) {
-        (void)close(journal->fd);
-        journal->fd = -1;
+    if (journal->fd < 0) {
+        return;
     }
+    if (journal->padded_bytes > 0) {
+        truncate_file(journal);
+    }
+    if (!journal->sync && !sync_file(journal)) {
+        char message[128];
+        log_error("store", "cannot write the last changes before shutdown", LOG_TEXT("file", journal->path),
+                  LOG_TEXT("why", strerror_r(errno, message, sizeof message)));
+    }
+    (void)close(journal->fd);
+    journal->fd = -1;
 }

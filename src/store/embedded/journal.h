@@ -16,6 +16,8 @@
  *
  * STAMP is as in struct stored_attachment. TEXT is percent-encoded, and empty if it was deleted.
  *
+ * While the file is open with `sync`, it ends in spaces, which the next lines overwrite.
+ *
  * The main thread opens the journal at startup. After that, only the writer thread uses it.
  */
 #pragma once
@@ -47,10 +49,10 @@ struct journal_entry {
 
 void journal_entry_format(const struct journal_entry *entry, struct buf *out);
 /*
- * Parses one line without its newline. Returns false if it is malformed. The strings point into `text`, so
+ * Parses one line without its newline. Returns false if it is malformed. The strings point into `line`, so
  * out->text is still percent-encoded.
  */
-bool journal_entry_parse(struct str text, struct journal_entry *out) __attribute__((warn_unused_result));
+bool journal_entry_parse(struct str line, struct journal_entry *out) __attribute__((warn_unused_result));
 
 /*
  * Visits the last entry of each election and type in `text`, in file order. Entries that record a deletion
@@ -65,8 +67,9 @@ void journal_for_each_entry(struct str text, void (*visit)(void *arg, const stru
  */
 struct journal {
     char path[4096 + 32];
-    int fd; /* -1 until the file is opened for writing */
-    size_t bytes;
+    int fd;                 /* -1 until the file is opened for writing */
+    size_t bytes;           /* the offset of the next line */
+    size_t padded_bytes;    /* the offset at which the padding ends, or 0 if there is none */
     size_t compacted_bytes; /* the file's size after the last compaction */
     bool sync;              /* sync each append to disk */
     bool directory_synced;  /* the file's directory entry is on disk */
@@ -74,9 +77,19 @@ struct journal {
     bool failed;            /* the last operation failed, and that was logged */
 };
 
-/* Passes the current entries of an existing journal to `visit`, and compacts the file. */
-void journal_open(struct journal *journal, const char *directory, bool sync,
-                  void (*visit)(void *arg, const struct journal_entry *entry), void *arg);
+/*
+ * Passes the current entries of an existing journal to `visit`, logs its damaged lines, and compacts the file.
+ * Fails with EA_IO if the file cannot be read.
+ */
+enum err journal_open(struct journal *journal, const char *directory, bool sync,
+                      void (*visit)(void *arg, const struct journal_entry *entry), void *arg,
+                      struct error *error) EA_MUST_CHECK;
 /* Appends complete lines from journal_entry_format(). Returns 0 or an errno value. */
 int journal_append(struct journal *journal, struct str lines);
+/*
+ * Syncs the journal at `path` and its directory. Any thread can call this, even during an append. Returns false,
+ * with errno set, on failure.
+ */
+bool journal_sync_path(const char *path);
+/* Syncs and closes the file. */
 void journal_close(struct journal *journal);

@@ -59,6 +59,10 @@ static enum err make_directory(const char *directory, struct error *error)
 {
     struct stat info;
     if (mkdir(directory, DIRECTORY_MODE) == 0) {
+        /* Without this sync, a power failure could remove the directory. The parent need not be readable. */
+        char parent[4096];
+        (void)snprintf(parent, sizeof parent, "%s", directory);
+        (void)file_sync_directory(dirname(parent));
         return EA_OK;
     }
     if (errno != EEXIST) {

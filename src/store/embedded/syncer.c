@@ -9,15 +9,18 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "store/embedded/journal.h"
 
 #define RETRY_AFTER_NS UINT64_C(2000000000)
 
 struct syncer {
     int fd;
+    const char *journal_path;
     uv_thread_t thread;
     uv_mutex_t lock; /* guards the fields below, and is never held during a sync */
     uv_cond_t wake;
     uint64_t requested;
+    uint64_t journal_requested; /* the last request that included the journal */
     uint64_t completed;
     bool stopping;
 };
@@ -26,7 +29,7 @@ struct syncer {
  * Waits until a sync is requested. Returns the sequence number of the latest request, or 0 if the thread
  * should exit. If the previous sync failed, it first pauses for RETRY_AFTER_NS.
  */
-static uint64_t wait_for_request(struct syncer *syncer, bool failed)
+static uint64_t wait_for_request(struct syncer *syncer, bool failed, bool *with_journal)
 {
     uv_mutex_lock(&syncer->lock);
     if (failed && !syncer->stopping) {
@@ -36,6 +39,7 @@ static uint64_t wait_for_request(struct syncer *syncer, bool failed)
         uv_cond_wait(&syncer->wake, &syncer->lock);
     }
     uint64_t ticket = syncer->stopping ? 0 : syncer->requested;
+    *with_journal = syncer->journal_requested > syncer->completed;
     uv_mutex_unlock(&syncer->lock);
     return ticket;
 }
@@ -44,8 +48,9 @@ static void run(void *arg)
 {
     struct syncer *syncer = arg;
     bool failed = false;
-    for (uint64_t ticket; (ticket = wait_for_request(syncer, failed)) != 0;) {
-        failed = fdatasync(syncer->fd) != 0;
+    bool with_journal = false;
+    for (uint64_t ticket; (ticket = wait_for_request(syncer, failed, &with_journal)) != 0;) {
+        failed = fdatasync(syncer->fd) != 0 || (with_journal && !journal_sync_path(syncer->journal_path));
         if (failed) {
             log_warning("store", "database sync failed; a power failure may lose recent changes",
                         LOG_TEXT("why", uv_strerror(uv_translate_sys_error(errno))));
@@ -57,10 +62,11 @@ static void run(void *arg)
     }
 }
 
-enum err syncer_start(struct syncer **out, const char *path, struct error *error)
+enum err syncer_start(struct syncer **out, const char *path, const char *journal_path, struct error *error)
 {
     struct syncer *syncer = mem_zalloc(sizeof *syncer);
     int failed = 0;
+    syncer->journal_path = journal_path;
     syncer->fd = open(path, O_RDWR | O_CLOEXEC);
     if (syncer->fd < 0) {
         enum err err = error_set_errno(error, EA_IO, errno, "cannot open %s", path);
@@ -89,10 +95,13 @@ out:
     return error_set(error, EA_IO, "cannot start the syncing thread: %s", uv_strerror(failed));
 }
 
-uint64_t syncer_request(struct syncer *syncer)
+uint64_t syncer_request(struct syncer *syncer, bool with_journal)
 {
     uv_mutex_lock(&syncer->lock);
     uint64_t ticket = ++syncer->requested;
+    if (with_journal) {
+        syncer->journal_requested = ticket;
+    }
     uv_cond_signal(&syncer->wake);
     uv_mutex_unlock(&syncer->lock);
     return ticket;

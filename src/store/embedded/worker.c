@@ -19,6 +19,11 @@
 #include "base/mem.h"
 #include "store/embedded/internal.h"
 
+#define TOO_SLOW     "the disk was too slow; if it granted a lease, that lease expires after its term"
+#define BACKLOG_FULL "the disk cannot keep up with writes; retry later"
+#define SLOW_DISK_ADVICE \
+    "; use a faster disk, or set embedded.sync to process, which can lose writes in a power failure"
+
 /* --- lease table hooks --- */
 
 static void on_put_lease(void *arg, const struct stored_lease *record)
@@ -36,7 +41,9 @@ static void on_put_lease(void *arg, const struct stored_lease *record)
                         handed_terms_put(&worker->handed, record, worker->is_on_behalf));
         if (worker->in_flight != NULL && !worker->down &&
             worker->filling->changes.n >= EMBEDDED_BACKLOG_BYTES) {
-            lease_table_freeze(worker->table, "the disk cannot keep up with writes; retry later");
+            lease_table_freeze(worker->table, worker->store->settings.sync_power
+                                                  ? BACKLOG_FULL SLOW_DISK_ADVICE
+                                                  : BACKLOG_FULL);
         }
     }
 }
@@ -228,9 +235,8 @@ static void reject_timed_out(struct embedded_worker *worker, struct write_batch 
             QUEUE_PUSH(&batch->waiting, request, next);
             arm_deadline(worker, request->deadline);
         } else {
-            embedded_reject(
-                request,
-                STR("the disk was too slow; if it granted a lease, that lease expires after its term"));
+            embedded_reject(request, worker->store->settings.sync_power ? STR(TOO_SLOW SLOW_DISK_ADVICE)
+                                                                        : STR(TOO_SLOW));
             worker_complete(worker, request);
         }
     }

@@ -20,6 +20,7 @@ struct shelf {
     char directory[32];
     char file[64];
     struct journal journal;
+    bool sync;
     char seen[512]; /* "default/a 1 0 leader; " */
 };
 
@@ -36,7 +37,7 @@ static const char *open_again(struct shelf *shelf)
 {
     journal_close(&shelf->journal);
     shelf->seen[0] = '\0';
-    journal_open(&shelf->journal, shelf->directory, false, see, shelf);
+    assert_int_equal(journal_open(&shelf->journal, shelf->directory, shelf->sync, see, shelf, NULL), EA_OK);
     return shelf->seen;
 }
 
@@ -139,6 +140,41 @@ static void it_does_not_grow_without_end(void **state)
     assert_string_equal(open_again(shelf), "default/a 1 39999 the leader; default/b 1 40000 the leader; ");
 }
 
+static void synced_appends_overwrite_padding_that_closing_removes(void **state)
+{
+    struct shelf *shelf = *state;
+    shelf->sync = true;
+    (void)open_again(shelf);
+    add(shelf, "a", 1, 0);
+    off_t padded = size_of(shelf);
+    add(shelf, "b", 2, 0);
+    assert_int_equal(size_of(shelf), padded);
+    size_t bytes = shelf->journal.bytes;
+    journal_close(&shelf->journal);
+    assert_int_equal(size_of(shelf), bytes);
+    assert_string_equal(open_again(shelf), "default/a 1 0 the leader; default/b 2 0 the leader; ");
+}
+
+static void the_padding_that_a_crash_leaves_hides_no_line(void **state)
+{
+    struct shelf *shelf = *state;
+    char new_file[sizeof shelf->file + 8];
+    (void)snprintf(new_file, sizeof new_file, "%s.new", shelf->file);
+    shelf->sync = true;
+    for (int can_compact = 0; can_compact < 2; can_compact++) {
+        (void)unlink(shelf->file);
+        (void)open_again(shelf);
+        add(shelf, "a", 1, 0);
+        (void)close(shelf->journal.fd);
+        shelf->journal.fd = -1;
+        assert_true(can_compact || mkdir(new_file, 0700) == 0);
+        assert_string_equal(open_again(shelf), "default/a 1 0 the leader; ");
+        (void)rmdir(new_file);
+        add(shelf, "b", 2, 0);
+        assert_string_equal(open_again(shelf), "default/a 1 0 the leader; default/b 2 0 the leader; ");
+    }
+}
+
 #define HOLDS(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -148,6 +184,8 @@ int main(void)
         HOLDS(damaged_lines_are_left_out),
         HOLDS(a_partial_line_does_not_damage_the_next_if_compaction_fails),
         HOLDS(it_does_not_grow_without_end),
+        HOLDS(synced_appends_overwrite_padding_that_closing_removes),
+        HOLDS(the_padding_that_a_crash_leaves_hides_no_line),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
