@@ -346,8 +346,7 @@ static void describe_setup(struct finding_context *context, const struct server_
              "one server is a single point of failure: no new leader for one term after a restart; at most "
              "one leader %s",
              facts->persists ? "as long as it keeps its data"
-                             : "unless it restarts empty and a newly started process connects first "
-                               "(to enable AOF, follow docs/stores/redis.md#enabling-aof)");
+                             : "unless it restarts empty and a newly started process connects first");
     }
 }
 
@@ -396,18 +395,28 @@ static bool check_ready_majority(struct finding_context *context, const struct s
     return true;
 }
 
-static void check_persistence(struct finding_context *context, const struct server_facts *all, size_t n)
+static void check_persistence(struct finding_context *context, const struct server_facts *all, size_t n,
+                              size_t nodes)
 {
     size_t lacking = 0;
+    bool has_failovers = false;
     for (size_t i = 0; i < n; i++) {
         lacking += all[i].responds && !all[i].persists;
+        has_failovers |= all[i].responds && (all[i].sentinel || all[i].replicas > 0);
     }
     if (lacking > 0) {
         emit(context, REDIS_NOTE,
-             "AOF is off on %zu of %zu servers: if a majority loses power, checkpoints and leases can be "
-             "lost, which "
-             "can result in two leaders; to enable it, follow docs/stores/redis.md#enabling-aof",
-             lacking, n);
+             "AOF is off on %zu of %zu servers: if %s, checkpoints, job records and leases can be lost, "
+             "which can "
+             "result in repeated jobs or two leaders; to enable it, follow docs/stores/redis.md#enabling-aof",
+             lacking, n, nodes > 1 ? "a majority loses power" : "a server crashes or loses power");
+    }
+    /* A quorum has each write on several nodes, so it does not depend on the replica of one. */
+    if (has_failovers && nodes == 1) {
+        emit(context, REDIS_NOTE,
+             "replication is asynchronous: a failover to a replica can lose recent checkpoints and job "
+             "records, so "
+             "work can be repeated; to prevent that, use three independent servers (docs/stores/redis.md)");
     }
 }
 
@@ -443,9 +452,7 @@ void findings_report(const struct server_facts *facts, size_t n, size_t shards,
     for (size_t i = 0; i < shards && !lacks_quorum && !is_recovering; i++) {
         is_recovering = check_ready_majority(&context, facts, n, i, nodes);
     }
-    if (nodes > 1) {
-        check_persistence(&context, facts, n);
-    }
+    check_persistence(&context, facts, n, nodes);
     if (lacks_quorum) {
         emit(&context, REDIS_WRONG, "no quorum: %zu of %zu %s must be usable", nodes / 2 + 1, nodes,
              cluster ? "clusters, each with all of its primaries," : "nodes");

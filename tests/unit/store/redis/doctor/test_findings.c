@@ -170,6 +170,39 @@ static void aof_is_recommended_where_it_is_off(void **state)
     assert_non_null(strstr(told, "note all: AOF is off on 1 of 3 servers"));
 }
 
+static void each_way_to_lose_checkpoints_is_named(void **state)
+{
+    static const struct {
+        size_t nodes;
+        bool persists;
+        bool sentinel;
+        uint64_t replicas;
+        const char *without_aof;
+        bool names_failover;
+    } rows[] = {
+        {1, true, false, 0, NULL, false},
+        {1, false, false, 0, "if a server crashes or loses power, checkpoints, job records", false},
+        {1, true, false, 1, NULL, true},
+        {1, true, true, 0, NULL, true},
+        {1, false, true, 2, "if a server crashes or loses power, checkpoints, job records", true},
+        {3, true, false, 1, NULL, false},
+        {3, false, false, 0, "if a majority loses power, checkpoints, job records", false},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct server_facts facts[3];
+        well(facts);
+        facts[0].persists = rows[i].persists;
+        facts[0].sentinel = rows[i].sentinel;
+        facts[0].replicas = rows[i].replicas;
+        findings_report(facts, rows[i].nodes, 1, &options);
+        const char *aof = rows[i].without_aof;
+        assert_true(aof != NULL ? strstr(told, aof) != NULL : strstr(told, "AOF") == NULL);
+        assert_int_equal(
+            strstr(told, "a failover to a replica can lose recent checkpoints and job records") != NULL,
+            rows[i].names_failover);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -179,6 +212,7 @@ int main(void)
         cmocka_unit_test(one_shard_without_a_majority_is_too_few),
         cmocka_unit_test(a_quorum_needs_a_ready_majority),
         cmocka_unit_test(aof_is_recommended_where_it_is_off),
+        cmocka_unit_test(each_way_to_lose_checkpoints_is_named),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
