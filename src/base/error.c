@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/secret.h"
+
 struct error_info {
     const char *name;
     const char *text;
@@ -116,6 +118,11 @@ enum err error_set_str(struct error *error, enum err code, const char *message, 
     if (error != NULL) {
         char escaped[sizeof error->text];
         size_t overhead = strlen(message) + strlen(": \"\"");
+        bool is_url = untrusted.n > 0 && memmem(untrusted.p, untrusted.n, "://", 3) != NULL;
+        bool has_password = secret_has_parameter(untrusted) || (is_url && secret_has_credentials(untrusted));
+        if (has_password && !secret_is_masked(untrusted)) {
+            untrusted = STR(SECRET_MASK);
+        }
         /* Limit the escaped text to the space that `message` leaves, so that the closing quote still fits. */
         str_escape(untrusted, escaped, overhead + 8 < sizeof escaped ? sizeof escaped - overhead : 8);
         error_set(error, code, "%s: \"%s\"", message, escaped);

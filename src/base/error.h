@@ -43,7 +43,10 @@ int err_exit(enum err e);
 enum err error_set(struct error *error, enum err code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Sets the text to `message: "untrusted"`. `untrusted` may contain any bytes, and is escaped here. */
+/*
+ * Sets the text to `message: "untrusted"`. `untrusted` may contain any bytes, and is escaped here. It is masked if it
+ * seems to contain a password.
+ */
 enum err error_set_str(struct error *error, enum err code, const char *message, struct str untrusted);
 
 /* Like error_set(), but appends ": " and the description of `errnum`. */

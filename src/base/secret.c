@@ -40,9 +40,47 @@ static bool is_number(struct str s)
     return s.n <= PORT_DIGITS_MAX;
 }
 
+static bool is_password_parameter(struct str name)
+{
+    static const struct str suffixes[] = {STR_INIT("password"), STR_INIT("passwd"), STR_INIT("pwd"),
+                                          STR_INIT("secret")};
+    for (size_t i = 0; i < ARRAY_LENGTH(suffixes); i++) {
+        size_t n = suffixes[i].n;
+        if (name.n >= n && str_eq_nocase(str_from(name.p + name.n - n, n), suffixes[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool secret_has_parameter(struct str text)
+{
+    for (size_t at = 0; at < text.n; at++) {
+        size_t start = at;
+        while (at < text.n && (is_letter(text.p[at]) || is_digit(text.p[at]) || text.p[at] == '_')) {
+            at++;
+        }
+        /* A name after a dot is a setting of a PostgreSQL session, as in "-c app.secret=1". */
+        if (is_password_parameter(str_from(text.p + start, at - start)) &&
+            (start == 0 || text.p[start - 1] != '.')) {
+            struct str rest = str_trim(str_from(text.p + at, text.n - at));
+            if (str_starts(rest, STR("=")) || str_starts(rest, STR("%3D")) || str_starts(rest, STR("%3d"))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+bool secret_has_credentials(struct str text)
+{
+    const char *at = text.n > 0 ? memrchr(text.p, '@', text.n) : NULL;
+    return at != NULL && memchr(text.p, ':', (size_t)(at - text.p)) != NULL;
+}
+
 static void add_or_mask(struct buf *out, bool is_public, struct str s)
 {
-    buf_add_str(out, is_public ? s : STR(SECRET_MASK));
+    buf_add_str(out, is_public && !secret_has_parameter(s) ? s : STR(SECRET_MASK));
 }
 
 /* Returns the scheme including "://" if it is a known store or proxy scheme, and an empty slice otherwise. */
@@ -129,22 +167,10 @@ static bool is_public_parameter(struct str name, struct str value)
                                         "sslrootcert", "host",         "port",        "dbname"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (str_eq(name, str_of(names[i]))) {
-            return is_path(value);
+            return is_path(value) && !secret_has_parameter(value);
         }
     }
     return str_eq(name, STR("db")) && is_number(value);
-}
-
-static bool is_password_parameter(struct str name)
-{
-    static const struct str suffixes[] = {STR_INIT("password"), STR_INIT("pwd"), STR_INIT("secret")};
-    for (size_t i = 0; i < ARRAY_LENGTH(suffixes); i++) {
-        size_t n = suffixes[i].n;
-        if (name.n >= n && str_eq_nocase(str_from(name.p + name.n - n, n), suffixes[i])) {
-            return true;
-        }
-    }
-    return false;
 }
 
 static void add_query(struct buf *out, struct str query)
@@ -154,7 +180,8 @@ static void add_query(struct buf *out, struct str query)
     for (struct str part; str_split(&query, '&', &part); separator = "&") {
         struct str name = str_from(part.p, length_until(part, "="));
         buf_add_str(out, str_of(separator));
-        if (name.n == part.n || !is_name(name)) {
+        if (name.n == part.n || !is_name(name) || secret_has_parameter(name)) {
+            follows_password = follows_password || secret_has_parameter(part);
             buf_add_str(out, STR(SECRET_MASK));
             continue;
         }
@@ -169,7 +196,7 @@ static void add_query(struct buf *out, struct str query)
             buf_add(out, name.p, follows_password ? 0 : name.n + 1);
             buf_add_str(out, STR(SECRET_MASK));
         }
-        follows_password = follows_password || is_password_parameter(name);
+        follows_password = follows_password || secret_has_parameter(part);
     }
 }
 
@@ -242,7 +269,7 @@ void secret_add_url(struct buf *out, struct str url)
 bool secret_is_likely(struct str text)
 {
     return text.n > 0 && (memchr(text.p, '@', text.n) != NULL || memmem(text.p, text.n, "://", 3) != NULL ||
-                          memmem(text.p, text.n, " password=", strlen(" password=")) != NULL);
+                          secret_has_parameter(text));
 }
 
 bool secret_is_masked(struct str url)
@@ -310,8 +337,7 @@ static bool has_password(const char *text)
             return true;
         }
     }
-    const char *at = strrchr(text, '@');
-    return at != NULL && memchr(text, ':', (size_t)(at - text)) != NULL;
+    return secret_has_parameter(str_of(text)) || secret_has_credentials(str_of(text));
 }
 
 static void hide_argument(char *argument, bool follows_bearer_flag)

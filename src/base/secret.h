@@ -38,6 +38,15 @@ bool secret_next_url(struct str *rest, struct str *url);
 bool secret_is_likely(struct str text);
 
 /*
+ * Returns true if the text contains a parameter such as "password=" or "Pwd =". A field that does has usually
+ * swallowed the rest of a connection string with the wrong separators, so a message must not quote it.
+ */
+bool secret_has_parameter(struct str text);
+
+/* Returns true if the text contains something like user:password@host. */
+bool secret_has_credentials(struct str text);
+
+/*
  * Returns true if `url` looks like output of secret_add_url() in which a secret was masked. Such a URL has
  * lost its password.
  */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "config/option.h"
 #include "config/suggest.h"
 #include "electctl/destination/destination.h"
 #include "electctl/destination/probe.h"
@@ -133,7 +134,7 @@ enum err command_unknown(char *const *args, struct error *error)
         }
     }
     const char *closest = full_name != NULL ? full_name : one.name != NULL ? one.name : both.name;
-    str_escape(subcommands.n > 0 ? buf_str(&typed) : str_of(args[0]), shown, sizeof shown);
+    option_format_argument(subcommands.n > 0 ? buf_str(&typed) : str_of(args[0]), shown, sizeof shown);
     enum err err;
     if (closest != NULL) {
         err = error_set(error, EA_CONFIG, "%s: no such command; did you mean electctl %s?", shown, closest);

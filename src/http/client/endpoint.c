@@ -84,6 +84,9 @@ static enum err add_endpoint(struct http_endpoint *endpoint, struct str text, ui
         buf_fini(&shown);
         return EA_CONFIG;
     }
+    if (secret_has_parameter(text)) {
+        return error_set(error, EA_CONFIG, "expected host:port, not a connection string with a password");
+    }
     const char *problem = parse_endpoint(endpoint, text, port);
     return problem != NULL ? error_set_str(error, EA_CONFIG, problem, text) : EA_OK;
 }

@@ -210,8 +210,12 @@ static enum err add_tls_overrides(struct pg_target *target, struct error *error)
 {
     PGconn *conn = dry_run(target);
     PQconninfoOption *effective = libpq.conninfo(conn);
-    struct pg_tls_overrides tls;
-    enum err err = pg_tls_choose(&target->url, effective, &tls, error);
+    struct pg_tls_overrides tls = {.mode = NULL};
+    enum err err =
+        pg_check_passwords(effective, error); /* PG* variables and service files are now included */
+    if (err == EA_OK) {
+        err = pg_tls_choose(&target->url, effective, &tls, error);
+    }
     add(target, "sslmode", tls.mode);
     add(target, "sslrootcert", tls.root != NULL ? copy_text(&target->names, str_of(tls.root)) : NULL);
     add(target, "sslcert", tls.cert);

@@ -87,6 +87,9 @@ static bool is_plausible_name(struct str name)
  */
 static bool can_print(struct str name, bool after_password)
 {
+    if (name.n > 0 && (memchr(name.p, ':', name.n) != NULL || secret_has_parameter(name))) {
+        return false; /* as in password:VALUE */
+    }
     return !after_password || (is_plausible_name(name) && name.p[0] >= 'a' && name.p[0] <= 'z');
 }
 
@@ -299,7 +302,8 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     struct str name = STR("");
     (void)str_split(&value, '=', &name);
     bool has_value = value.p != NULL;
-    bool printable = !t->in_password && (has_value ? can_print(name, t->after_password) : !t->after_password);
+    bool printable =
+        !t->in_password && can_print(name, t->after_password) && (has_value || !t->after_password);
     if (!has_value) {
         value = STR("");
     }
@@ -352,7 +356,7 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     if (!is_secret(name) && swallowed_name(&given).n > 0) {
         warn(t->url, WARN_SWALLOWED, name, printable);
     }
-    t->after_password = t->after_password || is_secret(name);
+    t->after_password = t->after_password || is_secret(name) || secret_has_parameter(part);
     buf_fini(&encoded);
     return err;
 }
@@ -370,6 +374,8 @@ static enum err translate_url(struct translation *t, const char *rest, struct bu
     struct str query = query_start != NULL ? str_of(query_start + 1) : str_from(NULL, 0);
     t->in_password = query_start != NULL && strchr(query_start, '@') != NULL &&
                      memchr(rest, ':', (size_t)(query_start - rest)) != NULL;
+    t->after_password =
+        query_start != NULL && secret_has_parameter(str_from(rest, (size_t)(query_start - rest)));
     enum err err = EA_OK;
     for (struct str part; err == EA_OK && str_split(&query, '&', &part);) {
         err = part.n > 0 ? translate_parameter(t, part, error) : EA_OK;
@@ -430,7 +436,7 @@ static enum err translate_keywords(struct pg_url *url, const char *text, struct 
         } else {
             buf_add(out, text, (size_t)(end - text));
         }
-        after_password = after_password || is_secret(name);
+        after_password = after_password || is_secret(name) || secret_has_parameter(given);
         text = end;
     }
     buf_add_str(out, str_of(text));
@@ -463,6 +469,31 @@ static bool has_misplaced_password(const PQconninfoOption *parameters)
     const char *database = pg_parameter(parameters, "dbname");
     return (port.n > 0 && strspn(port.p, "0123456789,") != port.n) ||
            (host != NULL && strchr(host, '@') != NULL) || (database != NULL && strchr(database, '@') != NULL);
+}
+
+static enum err reject_password_in(const char *keyword, struct error *error)
+{
+    return error_set(
+        error, EA_CONFIG,
+        INVALID "parameter \"%s\" seems to contain a password; separate KEYWORD=VALUE pairs with spaces, "
+                "and the parameters of a URL with &",
+        keyword);
+}
+
+enum err pg_check_passwords(const PQconninfoOption *parameters, struct error *error)
+{
+    for (const PQconninfoOption *p = parameters; p != NULL && p->keyword != NULL; p++) {
+        struct str name = str_of(p->keyword);
+        struct str value = str_of(p->val);
+        if (is_secret(name) || str_starts(name, STR("scram_"))) {
+            continue;
+        }
+        bool is_free_text = str_ends(name, STR("application_name")) || str_eq(name, STR("options"));
+        if (secret_has_parameter(value) || (!is_free_text && secret_has_credentials(value))) {
+            return reject_password_in(p->keyword, error);
+        }
+    }
+    return EA_OK;
 }
 
 enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error)
@@ -505,7 +536,10 @@ enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error)
         err = error_set(error, EA_CONFIG,
                         INVALID "expected postgres://USER[:PASSWORD]@HOST[:PORT]/DATABASE; " ENCODE_PASSWORD);
     }
-    return err;
+    if (err == EA_OK && secret_has_parameter(buf_str(&url->search_path))) {
+        return reject_password_in("schema", error);
+    }
+    return err == EA_OK ? pg_check_passwords(url->parameters, error) : err;
 }
 
 void pg_url_fini(struct pg_url *url)

@@ -30,6 +30,12 @@ struct pg_url {
  * the password. Release `url` with pg_url_fini(), even after an error.
  */
 enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error) EA_MUST_CHECK;
+
+/*
+ * Fails with EA_CONFIG if a password seems to be inside another parameter. Our messages, libpq's and the server's
+ * quote those parameters.
+ */
+enum err pg_check_passwords(const PQconninfoOption *parameters, struct error *error) EA_MUST_CHECK;
 void pg_url_fini(struct pg_url *url);
 
 /* Adds a warning about a parameter or variable. `message` must be a constant. */

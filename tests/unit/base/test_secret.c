@@ -52,6 +52,37 @@ static void a_wrong_url_shows_no_password_either(void **state)
     check_shown("user:secret@host", "user:***@host");
 }
 
+static void a_password_parameter_is_found_after_any_separator(void **state)
+{
+    static const struct {
+        const char *text;
+        bool expected;
+    } rows[] = {
+        {"db;password=x", true},
+        {"db;Password = x", true},
+        {"db,pwd=x", true},
+        {"passwd=x", true},
+        {"db sslpassword=x", true},
+        {"db?oauth_client_secret=x", true},
+        {"db%3Bpassword%3Dx", true},
+        {"db%3bpassword%3dx", true},
+        {"", false},
+        {"password", false},
+        {"passwords=1", false},
+        {"/run/secret/ca.pem", false},
+        {"-c password_encryption=md5", false},
+        {"-c app.jwt_secret=x", false},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_int_equal(secret_has_parameter(str_of(rows[i].text)), rows[i].expected);
+        assert_int_equal(secret_is_likely(str_of(rows[i].text)), rows[i].expected);
+    }
+    check_shown("postgres://db/app%3Bpassword%3Dsecret", "postgres://db/***");
+    check_shown("postgres://db?host=a%3Bpassword%3Dsecret", "postgres://db?host=***");
+    check_shown("postgres://db?user=a;password=s&ecre=t", "postgres://db?user=***&***");
+    check_shown("postgres://db?a;password=s&ecre=t", "postgres://db?***&***");
+}
+
 static void a_masked_url_is_known(void **state)
 {
     assert_true(secret_is_masked(STR("redis://:***@host")));
@@ -140,6 +171,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_right_url_keeps_all_but_its_password),
         cmocka_unit_test(a_wrong_url_shows_no_password_either),
+        cmocka_unit_test(a_password_parameter_is_found_after_any_separator),
         cmocka_unit_test(a_masked_url_is_known),
         cmocka_unit_test(a_list_is_split_where_urls_begin),
         cmocka_unit_test(random_urls_show_no_secret),

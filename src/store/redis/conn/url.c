@@ -412,6 +412,25 @@ static void name_node(struct redis_url *url)
     buf_fini(&text);
 }
 
+/* Checks the fields that our messages or the server's can quote. */
+static bool has_misplaced_password(const struct redis_url *url)
+{
+    const char *const fields[] = {url->servers[0].host,
+                                  url->master_name,
+                                  url->user,
+                                  url->sentinel_user,
+                                  url->unknown,
+                                  url->tls_files[REDIS_TLS_CA],
+                                  url->tls_files[REDIS_TLS_CERT],
+                                  url->tls_files[REDIS_TLS_KEY]};
+    for (size_t i = 0; i < ARRAY_LENGTH(fields); i++) {
+        if (secret_has_parameter(str_of(fields[i]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static const char *parse(struct url_parser *parser, struct str text)
 {
     struct redis_url *url = parser->url;
@@ -447,6 +466,10 @@ static const char *parse(struct url_parser *parser, struct str text)
     if (problem == NULL && path.n < rest.n) {
         problem = parse_query(parser, (struct str){rest.p + path.n + 1, rest.n - path.n - 1});
     }
+    if (problem == NULL && has_misplaced_password(url)) {
+        problem = "a password seems to be inside another part of the URL; write ? before the parameters, and "
+                  "& between them";
+    }
     if (problem == NULL && url->master_name != NULL) {
         name_node(url);
     }
@@ -462,7 +485,7 @@ enum err redis_url_parse(struct redis_url *out, struct str text, struct error *e
         return EA_OK;
     }
     redis_url_fini(out);
-    if (parser.rejected.n > 0) {
+    if (parser.rejected.n > 0 && !secret_has_parameter(parser.rejected)) {
         char name[48];
         (void)str_escape(parser.rejected, name, sizeof name);
         return error_set(error, EA_CONFIG, "redis.urls: \"%s\": %s", name, problem);
