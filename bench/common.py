@@ -15,11 +15,14 @@ from typing import TypeVar
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests" / "integration"))
 from harness.agent import BUILD, Agent, free_port, wait_for  # noqa: E402
+from harness.redis import Server  # noqa: E402
 
 __all__ = ["BUILD", "Agent", "free_port", "wait_for"]  # re-exported
 
 CONNECTIONS = 100
 LOADGEN = BUILD / "bench/loadgen"
+# The settings of deploy/compose.yaml. It keeps Redis's default snapshots, which the test harness turns off.
+SHIPPED_REDIS = ("--appendonly", "yes", "--appendfsync", "always", "--maxmemory-policy", "noeviction", "--save", "3600 1 300 100 60 10000")
 
 T = TypeVar("T")
 
@@ -34,6 +37,11 @@ def require_optimized(build: pathlib.Path) -> None:
     level = next(option["value"] for option in json.loads(path.read_text()) if option["name"] == "optimization")
     if level not in ("2", "3"):
         raise SystemExit(f"{build} is built with optimization level {level}; run `make build` in its checkout")
+
+
+def redis_server(directory: pathlib.Path, *options: str) -> Server:
+    """A server with the shipped settings, which `options` override. It is not started yet."""
+    return Server(directory, *SHIPPED_REDIS, *options)
 
 
 def go(directory: pathlib.Path, *arguments: str) -> None:

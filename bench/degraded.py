@@ -24,11 +24,10 @@ from collections.abc import Callable, Sequence
 import pytest
 
 import pollers
-from common import BUILD, ROOT, Agent, print_table, wait_for
+from common import BUILD, ROOT, Agent, print_table, redis_server, wait_for
 from harness import sdk
 from harness.postgres import PgBouncer, Postgres
 from harness.program import Program
-from harness.redis import Server
 from harness.replicas import LEASES, SOURCES, Replicas
 from harness.run import keeper_of
 from harness.slow_link import SlowLink
@@ -83,7 +82,7 @@ class Trial(contextlib.ExitStack):
             config.write_text(self.link.reroute(config.read_text()))
             return {"DRIVER": "kubernetes", "KUBE_IN_CLUSTER": "false", "KUBE_CONFIG": config}
         if self.row.store == "redis":
-            self.redis = Server(self.directory / "redis")
+            self.redis = redis_server(self.directory / "redis")
             self.callback(self.redis.stop)
             self.link = self.enter_context(SlowLink(self.redis.start().port))
             return {"DRIVER": None, "STORE": self.link.reroute(self.redis.url) if self.row.response_s else self.redis.url}

@@ -13,10 +13,9 @@ from typing import Any, TypeVar
 
 import grpc
 
-from common import BUILD, Agent, free_port, wait_for, with_children
+from common import BUILD, Agent, free_port, redis_server, wait_for, with_children
 from harness import proto
 from harness.postgres import PASSWORD, Postgres
-from harness.redis import Server
 
 LONG_TERM_S = 3600  # renew_load.c renews for this long
 TIMEOUT_S = 60.0
@@ -65,6 +64,10 @@ class Deployment(contextlib.ExitStack, abc.ABC):
     def leases(self, connections: int, each: int) -> list[tuple[int, list[str]]]:
         """Acquires leases for renew_load. Returns the port and the leases of each connection."""
 
+    def prepare_writer(self, number: int) -> None:
+        """Acquires the lease that this client of write_load needs."""
+        self.campaign(0, f"feed-{number}", "a", LONG_TERM_S)
+
     @abc.abstractmethod
     def pids(self) -> list[int]:
         """All server processes."""
@@ -81,11 +84,12 @@ class Agents(Deployment):
         super().__init__()
         self.build, self.count, self.threads = build, count, threads
         self.agents: list[Agent] = []
+        self.settings: dict[str, str | None] = {}
 
     def start_agents(self, store: str) -> None:
         self.store = store
         for i in range(self.count):
-            agent = Agent(self.directory / f"agent-{i}", DRIVER=None, STORE=store, THREADS=self.threads, GRPC_MAX_CONNECTION_AGE="1h")
+            agent = Agent(self.directory / f"agent-{i}", DRIVER=None, STORE=store, THREADS=self.threads, GRPC_MAX_CONNECTION_AGE="1h", **self.settings)
             agent.program = str(self.build.resolve() / "election-agent")
             self.callback(agent.stop)
             self.agents.append(agent.start())
@@ -116,21 +120,22 @@ class Agents(Deployment):
 class OnEmbedded(Agents):
     title = "1 agent, embedded store"
 
-    def __init__(self, build: pathlib.Path = BUILD) -> None:
+    def __init__(self, build: pathlib.Path = BUILD, sync: str | None = None) -> None:
         super().__init__(build, count=1)
+        self.settings = {"EMBEDDED_SYNC": sync}
 
     def start(self) -> None:
         self.start_agents("embedded")
 
 
 class OnRedis(Agents):
-    """The servers run without persistence."""
+    """The servers have the shipped settings, so they sync every write."""
 
     title = "2 agents, 3 Redis servers"
     OPTIONS: tuple[str, ...] = ()
 
     def start(self) -> None:
-        self.servers = [Server(self.directory / f"redis-{i}", *self.OPTIONS) for i in range(3)]
+        self.servers = [redis_server(self.directory / f"redis-{i}", *self.OPTIONS) for i in range(3)]
         for server in self.servers:
             self.callback(server.stop)
             server.start()
@@ -141,6 +146,11 @@ class OnRedis(Agents):
 
     def prepare_failure(self) -> tuple[int, Callable[[], object]]:
         return 0, self.servers[0].kill
+
+
+class OnRedisEverysec(OnRedis):
+    title = "The same with `appendfsync everysec`"
+    OPTIONS = ("--appendfsync", "everysec")
 
 
 class Arloliu(OnRedis):
@@ -207,13 +217,13 @@ class Etcd(Deployment):
     title = "3 etcd members"
     product = "etcd"
 
-    def __init__(self, program: str = "etcd") -> None:
+    def __init__(self, program: str = "etcd", count: int = 3) -> None:
         super().__init__()
-        self.program = program
+        self.program, self.count = program, count
 
     def start(self) -> None:
         self.pb = etcd_messages()
-        ports = [free_port() for _ in range(3)]
+        ports = [free_port() for _ in range(self.count)]
         peers = [f"http://127.0.0.1:{free_port()}" for _ in ports]
         cluster = ",".join(f"m{i}={peer}" for i, peer in enumerate(peers))
         self.members: list[subprocess.Popen[bytes]] = []
@@ -226,15 +236,18 @@ class Etcd(Deployment):
             self.members.append(self.enter_context(member))
             self.callback(member.kill)
         self.connect(ports)
-        for server in range(3):
+        for server in range(self.count):
             self.grant(server, LONG_TERM_S)  # waits until the member serves requests
 
     def grant(self, server: int, ttl_s: int, timeout: float = TIMEOUT_S) -> int:
         response = self.call(server, "/etcdserverpb.Lease/LeaseGrant", self.pb.LeaseGrantRequest(ttl=ttl_s), timeout)
         return self.pb.LeaseGrantResponse.FromString(response).id
 
+    def prepare_writer(self, number: int) -> None:
+        self.call(0, "/etcdserverpb.Lease/LeaseGrant", self.pb.LeaseGrantRequest(ttl=LONG_TERM_S, id=number))
+
     def raft_leader(self) -> int:
-        statuses = [self.pb.StatusResponse.FromString(self.call(server, "/etcdserverpb.Maintenance/Status", None)) for server in range(3)]
+        statuses = [self.pb.StatusResponse.FromString(self.call(server, "/etcdserverpb.Maintenance/Status", None)) for server in range(self.count)]
         return [status.header.member_id for status in statuses].index(statuses[0].leader)
 
     def campaign(self, server: int, election: str, candidate: str, term_s: int, timeout: float = TIMEOUT_S) -> Resign:

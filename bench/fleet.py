@@ -17,10 +17,11 @@ import time
 from collections.abc import Callable, Iterable
 
 from common import BUILD, LOADGEN, alternate, build_loadgen, cpu_seconds, go, memory_mib, print_table, require_optimized, wait_for
-from deployments import Agents, Deployment, Etcd, OnPostgres, OnRedis
+from deployments import Agents, Deployment, Etcd, OnPostgres, OnRedis, OnRedisEverysec
 
 ETCD_MODULE, ETCD_VERSION = "go.etcd.io/etcd/server/v3", "v3.7.4"
-TITLES = {"redis": OnRedis.title, "postgres": OnPostgres.title, "etcd": Etcd.title, "etcd-leader": "The same, all clients at the Raft leader"}
+AGENTS: dict[str, type[Agents]] = {"redis": OnRedis, "redis-everysec": OnRedisEverysec, "postgres": OnPostgres}
+TITLES = {**{name: make.title for name, make in AGENTS.items()}, "etcd": Etcd.title, "etcd-leader": "The same, all clients at the Raft leader"}
 SETTLE_S = 11.5  # a waiting candidate is announced to other agents until its third call
 ROWS = {
     "cpu": ("CPU of all servers (% of a core)", ".1f"), "agent_cpu": ("Of which the agents", ".1f"),
@@ -95,7 +96,7 @@ def start(name: str, options: argparse.Namespace, stack: contextlib.ExitStack) -
     if name.startswith("etcd"):
         etcd = stack.enter_context(Etcd(str(options.etcd or build_etcd())))
         return etcd, Fleet(etcd, "etcd", etcd.ports if name == "etcd" else [etcd.ports[etcd.raft_leader()]], options.elections)
-    agents = (OnRedis if name == "redis" else OnPostgres)(options.build, threads=options.threads)
+    agents = AGENTS[name](options.build, threads=options.threads)
     stack.enter_context(agents)
     return agents, Fleet(agents, "library", [agent.http_port for agent in agents.agents], options.elections)
 
@@ -115,7 +116,8 @@ def measure(name: str, options: argparse.Namespace) -> Figures:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", nargs="+", choices=TITLES, default=list(TITLES), help="measure only these deployments")
+    parser.add_argument("--only", nargs="+", choices=TITLES, default=[name for name in TITLES if name != "redis-everysec"],
+                        help="measure only these deployments")
     parser.add_argument("--rounds", type=int, default=3, help="measurements of each deployment")
     parser.add_argument("--seconds", type=int, default=10, help="duration of each measurement, which takes about 25 s more to prepare")
     parser.add_argument("--elections", type=int, default=1500, help="number of elections")

@@ -17,7 +17,6 @@ import time
 import common  # before the harness, which it finds
 from harness.postgres import Postgres
 from harness.program import BUILD, Program
-from harness.redis import Server
 from harness.shard_workers import VARIANTS, Group
 from shards import start_agents
 
@@ -27,7 +26,7 @@ LIMIT_S = 10
 def start_store(store: str, directory: pathlib.Path, stack: contextlib.ExitStack) -> str:
     if store == "postgresql":
         return stack.enter_context(Postgres()).start().url()
-    servers = [Server(directory / f"redis-{i}") for i in range(3)]
+    servers = [common.redis_server(directory / f"redis-{i}") for i in range(3)]
     for server in servers:
         stack.callback(server.stop)
     return ",".join(server.start().url for server in servers)

@@ -31,7 +31,7 @@ from restart_workload import SERVICES, TERM_S, AgentCandidate, EtcdCandidate, Wo
 
 ALL = (0, 1, 2)
 # With these settings, SIGKILL loses the same data as a power cut.
-PERSISTENCE = {"none": (), "rdb": ("--save", "3600 1"), "aof": ("--appendonly", "yes", "--appendfsync", "always")}
+PERSISTENCE = {"none": ("--appendonly", "no", "--save", ""), "rdb": ("--appendonly", "no"), "aof": ()}  # changes to the shipped settings
 SNAPSHOT_INTERVAL_S = 60
 FINISHED_ELECTIONS = 100_000
 OTHER_KEYS = 1_000_000

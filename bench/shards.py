@@ -21,7 +21,6 @@ from collections.abc import Callable, Iterator
 import common  # before the harness, which it finds
 from harness.postgres import Postgres
 from harness.program import Program
-from harness.redis import Server
 from harness.shard_workers import VARIANTS, Group, Worker, command
 
 AGENTS = 3
@@ -40,7 +39,7 @@ def start_agents(directory: pathlib.Path, stack: contextlib.ExitStack, store: st
 
 
 def redis(directory: pathlib.Path, stack: contextlib.ExitStack) -> list[str]:
-    servers = [Server(directory / f"redis-{i}") for i in range(3)]
+    servers = [common.redis_server(directory / f"redis-{i}") for i in range(3)]
     for server in servers:
         stack.callback(server.stop)
         server.start()

@@ -8,11 +8,11 @@ import threading
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from common import redis_server
 from harness.agent import Agent
 from harness.faulty_link import FaultyLink
 from harness.ports import free_port
 from harness.program import Program, wait_for
-from harness.redis import Server
 from survival.paths import AGENTS, SECURE, SILENT, STORELESS, Fault
 
 # The manual's sizing assumes an RSA key, whose handshake costs more than that of the tests' keys.
@@ -45,7 +45,7 @@ class Deployment:
     def __init__(self, directory: pathlib.Path, stack: contextlib.ExitStack, secure_cores: float = 1) -> None:
         self.directory, self.ca_file, self.secure_cores = directory, directory / "tls.crt", secure_cores
         subprocess.run(NEW_CERTIFICATE.split(), cwd=directory, check=True, capture_output=True, timeout=60)
-        self.redis = redis = Server(directory / "redis").start()
+        self.redis = redis = redis_server(directory / "redis").start()
         stack.callback(redis.stop)
         self.link, self.storeless_link = FaultyLink(redis), FaultyLink(redis)
         stack.callback(self.link.stop)
