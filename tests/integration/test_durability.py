@@ -141,7 +141,8 @@ def test_a_write_takes_only_the_syncs_that_it_needs(on_disk, disk):
     assert campaign(agent, "feed", "a", TERM)[0] == write(agent, "feed", "first")[0] == 200
     for request, syncs in [(lambda: write(agent, "feed", "second"), 1), (lambda: campaign(agent, "job", "a", TERM), 2),
                            (lambda: extend(agent, "job", "a", TERM), 0), (lambda: campaign(agent, "job", "b", TERM), 0),
-                           (lambda: resign(agent, "job", "a"), 2), (lambda: campaign(agent, "job", "a", TERM, metadata="host"), 3)]:
+                           (lambda: resign(agent, "job", "a"), 2), (lambda: campaign(agent, "job", "a", TERM, metadata="host"), 3),
+                           (lambda: resign(agent, "job", "a"), 2)]:
         before = disk.syncs()
         assert (request()[0], disk.syncs() - before) == (200, syncs)
 

@@ -435,7 +435,7 @@ static void truncate_file(struct journal *journal)
     journal->padded_bytes = 0;
 }
 
-int journal_append(struct journal *journal, struct str lines)
+int journal_append(struct journal *journal, struct str lines, bool needs_sync)
 {
     if (!open_file(journal)) {
         return report_failure(journal, "open");
@@ -447,9 +447,11 @@ int journal_append(struct journal *journal, struct str lines)
     if (written) {
         pad_file(journal, end);
     }
-    if (!written || (journal->sync && !sync_file(journal))) {
+    if (!written || (journal->sync && needs_sync && !sync_file(journal))) {
         int errnum = report_failure(journal, "write");
         truncate_file(journal); /* a partial line would corrupt the next one */
+        journal->ends_in_line =
+            journal->bytes > 0; /* a failed sync may have lost the end of an unsynced line */
         return errnum;
     }
     if (journal->failed) {

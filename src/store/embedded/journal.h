@@ -73,7 +73,7 @@ struct journal {
     size_t compacted_bytes; /* the file's size after the last compaction */
     bool sync;              /* sync each append to disk */
     bool directory_synced;  /* the file's directory entry is on disk */
-    bool ends_in_line;      /* a crash left a partial line, and there was no space to compact the file */
+    bool ends_in_line;      /* the file may end in a partial line, so the next append starts a new one */
     bool failed;            /* the last operation failed, and that was logged */
 };
 
@@ -84,8 +84,11 @@ struct journal {
 enum err journal_open(struct journal *journal, const char *directory, bool sync,
                       void (*visit)(void *arg, const struct journal_entry *entry), void *arg,
                       struct error *error) EA_MUST_CHECK;
-/* Appends complete lines from journal_entry_format(). Returns 0 or an errno value. */
-int journal_append(struct journal *journal, struct str lines);
+/*
+ * Appends complete lines from journal_entry_format(). Without `needs_sync`, a power failure can lose them even with
+ * `sync`. Returns 0 or an errno value.
+ */
+int journal_append(struct journal *journal, struct str lines, bool needs_sync);
 /*
  * Syncs the journal at `path` and its directory. Any thread can call this, even during an append. Returns false,
  * with errno set, on failure.

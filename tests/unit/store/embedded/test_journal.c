@@ -50,7 +50,7 @@ static void add(struct shelf *shelf, const char *election, int32_t lock_delay_ms
                                                  .locked_until = {locked_us},
                                                  .leader = STR("the leader")},
                          &text);
-    journal_append(&shelf->journal, buf_str(&text));
+    journal_append(&shelf->journal, buf_str(&text), true);
     buf_fini(&text);
 }
 
