@@ -33,7 +33,7 @@ STORES = [
     "Host=/none;Password={}",
 ]
 COMMANDS = [
-    ["election-agent"], ["election-agent", "--check-config"], ["election-agent", "monitor"], ["election-agent", "exec", "--", "true"],
+    ["election-agent", "--check-config"], ["election-agent"], ["election-agent", "monitor"], ["election-agent", "exec", "--", "true"],
     ["electctl", "doctor"], ["electctl", "run", "job", "--", "true"],
 ]
 
