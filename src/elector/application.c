@@ -114,7 +114,7 @@ void application_observe(struct application *a, const struct kube_pod_call *call
     }
     if (call->err != EA_OK) {
         /*
-         * A leader continues during an API server outage, and the failing Lease requests log it. A follower
+         * An API server outage is left to the leader's deadline, and the failing Lease requests log it. A follower
          * that must be ready waits for a successful read, because its application may still be starting.
          */
         if (a->options.needs_ready && !holds && !is_down(a)) {

@@ -1,5 +1,6 @@
 #include "elector/holder.h"
 
+#include <assert.h>
 #include <string.h>
 
 /* The interval after the Lease was deleted, when no watch event announces that the pod is gone. */
@@ -13,6 +14,10 @@
 #define GONE_US INT64_C(30000000)
 /* How long to wait for a pod that cannot be read after its Lease was deleted. Assumes the default grace period. */
 #define UNREADABLE_US (INT64_C(30000000) + NODE_LOST_US)
+
+static_assert(HOLDER_VERIFIED_US < NODE_LOST_US && HOLDER_VERIFIED_US < GONE_US &&
+                  HOLDER_VERIFIED_US < HOLDER_STALLED_US,
+              "a partitioned owner must stop leading before a follower takes over");
 
 void holder_init(struct holder *holder)
 {

@@ -29,6 +29,8 @@
 #define HOLDER_POLL_US INT64_C(10000000)
 /* How long a pod may be stalled. If its sidecar does run, it steps down within half of this time. */
 #define HOLDER_STALLED_US INT64_C(30000000)
+/* How long an owner leads without reaching the API server. It is less than each wait in the table. */
+#define HOLDER_VERIFIED_US INT64_C(28000000)
 
 struct holder {
     bool was_polled; /* True once a read of the pod has completed, successfully or not. */

@@ -113,9 +113,9 @@ def has_ended(name):
     return not pod or pod["status"]["phase"] in ("Succeeded", "Failed")
 
 
-def assert_no_overlap(election, since=0):
+def assert_no_overlap(election):
     """Overlapping pods would alternate with each unit of work."""
-    turns = [pod for pod, _ in itertools.groupby(pod for at, pod in journal(election) if at > since)]
+    turns = [pod for pod, _ in itertools.groupby(pod for _, pod in journal(election))]
     assert len(turns) == len(set(turns)), f"overlap in {election}: {turns[:10]}"
 
 
@@ -154,11 +154,7 @@ def test_the_leaders_of_a_lost_node_are_replaced(leaders, node, fault, repair):
     finally:
         control_node(node, repair)
     wait_for(lambda: not set(leaders.values()) & set(pods("app")), "the kubelet to stop the former leaders")
-    stopped = now()
     observe()
     for election in ELECTIONS:
-        if (election, fault) == ("owner", "partition"):  # The sidecar guide lists this overlap.
-            assert_no_overlap(election, since=stopped)
-        else:
-            assert last_work_time(election, leaders) < takeover_time(election, leaders), election
-            assert_no_overlap(election)
+        assert last_work_time(election, leaders) < takeover_time(election, leaders), election
+        assert_no_overlap(election)

@@ -82,13 +82,15 @@ def test_of_eight_that_race_one_wins(kube, electors, strategy):
             assert lease(kube)["spec"]["leaseTransitions"] == race
 
 
-def test_an_owner_stays_the_leader_while_the_api_server_is_away(kube, electors, clock):
+def test_an_owner_stops_in_a_long_api_server_outage_and_leads_again_afterward(kube, electors, clock):
     two = [electors(kube, f"pod-{i}") for i in range(2)]
     leader = one_leads(two)
     clock.advance(30, step=2)
     kube.stop_listening()
-    clock.advance(120, step=4)
-    assert [e.leader for e in two] == [leader.name] * 2
+    clock.advance(20, step=4)
+    assert leader.leads()
+    clock.advance(100, step=4)
+    assert not any(e.leads() for e in two)
     kube.listen()
     clock.advance(40, step=2)
     assert [e.leader for e in two] == [leader.name] * 2

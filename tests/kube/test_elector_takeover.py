@@ -1,4 +1,4 @@
-"""The sidecar takes over from a pod that owns the Lease: with OpenShift's admission plugin, after a foreground deletion, or a stall."""
+"""The sidecar takes over from a pod that owns the Lease: with OpenShift's admission plugin, after a foreground deletion, a stall or a partition."""
 import pytest
 
 from elector import leading, pod, wait_for
@@ -13,6 +13,7 @@ ROLES = {
 }
 DENIED = "this pod cannot take over the lease"
 STALLED = "the leader's pod cannot start"
+UNVERIFIED = "cannot read the lease; not leading"
 WAITING = "lease was deleted while the leader's pod is terminating"
 
 
@@ -115,3 +116,20 @@ def test_a_running_owner_that_appears_stalled_steps_down_before_the_takeover(ope
     assert STALLED not in second.output and not first.metric("elector_is_eligible")
     set_state(openshift, "first", app=None)
     clock.wait_for(lambda: first.metric("elector_is_eligible"), "the recovery", step=1)
+
+
+@pytest.mark.parametrize("fault", [{"hang": True}, {"status": 401}], ids=["silent", "rejected"])
+def test_a_partitioned_owner_stops_before_its_successor_leads(kube_servers, electors, clock, fault):
+    kube = kube_servers(kubelet_seconds=None, tokens={name: name for name in "abc"})
+    for name in "abc":
+        kube.put(pod(name, nodeName="node"))
+    sidecars = [electors(kube, name, token=name, with_pod=False) for name in "abc"]
+    for _ in range(2):
+        (leader,) = clock.wait_for(lambda: leading(sidecars), "a leader")
+        assert UNVERIFIED not in leader.output
+        kube.fault(user=leader.name, **fault)
+        kube.end_watches()
+        kube.remove("Pod", leader.name, gracePeriodSeconds=1)
+        clock.wait_for(lambda old=leader: leading(sidecars) not in ([], [old]), "the takeover", 120, step=1)
+        assert leader.get("/leader")[0] == 503
+        wait_for(lambda old=leader: UNVERIFIED in old.output, "the warning")

@@ -3,17 +3,63 @@
 #include <stdio.h>
 #include <string.h>
 
-static void an_owner_that_creates_the_lease_leads_for_ever(void **state)
+#include "base/mem.h"
+
+static void an_owner_leads_only_while_it_can_read_its_lease(void **state)
 {
     struct scene s;
     scene_init(&s, LEASE_ELECTION_OWNER);
     assert_false(s.election.known);
     win_as_owner(&s);
     expect_leader(&s, "me");
-    pass(&s, 3600 * SECOND);
+    const struct lease_snapshot own = s.election.lease;
+    pass(&s, HOLDER_VERIFIED_US - SECOND);
+    assert_int_equal(next(&s), LEASE_ELECTION_READ);
     assert_true(lease_election_leads(&s.election));
+    assert_int_equal(lease_election_next_wakeup(&s.election, s.now).us, s.now.us + SECOND);
+    pass(&s, SECOND);
+    expect_leader(&s, "");
+    answer(&s, LEASE_ELECTION_DONE, &own);
+    expect_leader(&s, "me");
     assert_int_equal(next(&s), LEASE_ELECTION_NOTHING);
-    assert_int_equal(lease_election_next_wakeup(&s.election, s.now).us, MONO_NEVER.us);
+}
+
+static void an_owners_deadline_counts_from_when_it_sent_a_successful_read(void **state)
+{
+    static const struct {
+        enum lease_election_outcome outcome;
+        int64_t deadline_us;
+    } rows[] = {
+        {LEASE_ELECTION_DONE, 5 * SECOND + HOLDER_VERIFIED_US},
+        {LEASE_ELECTION_FAILED, HOLDER_VERIFIED_US},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct scene s;
+        scene_init(&s, LEASE_ELECTION_OWNER);
+        win_as_owner(&s);
+        const struct lease_snapshot own = s.election.lease;
+        assert_int_equal(lease_election_next_wakeup(&s.election, s.now).us, s.now.us + 5 * SECOND);
+        pass(&s, 5 * SECOND);
+        assert_int_equal(next(&s), LEASE_ELECTION_READ);
+        pass(&s, 4 * SECOND);
+        answer(&s, rows[i].outcome, &own);
+        see(&s, own); /* A watch event can be arbitrarily late, so it does not count. */
+        pass(&s, rows[i].deadline_us - 9 * SECOND - 1);
+        expect_leader(&s, "me");
+        pass(&s, 1);
+        expect_leader(&s, "");
+        assert_true(lease_election_is_unverified(&s.election, s.now));
+    }
+}
+
+static void a_long_retry_after_does_not_stop_an_owner(void **state)
+{
+    struct scene s;
+    scene_init(&s, LEASE_ELECTION_OWNER);
+    win_as_owner(&s);
+    lease_election_back_off(&s.election, 60 * SECOND, s.now);
+    pass(&s, 6 * SECOND);
+    assert_int_equal(next(&s), LEASE_ELECTION_READ);
 }
 
 static void an_owner_that_comes_second_follows_who_holds_it(void **state)
@@ -213,6 +259,10 @@ static void an_unhealthy_owner_retries_the_release_and_leads_again_if_it_was_rej
     lease_election_set_health(&s.election, true, s.now);
     assert_false(lease_election_leads(&s.election)); /* the release is in flight */
     answer(&s, LEASE_ELECTION_FAILED, NULL);
+    const struct lease_snapshot own = s.election.lease;
+    pass(&s, 3 * SECOND);
+    assert_int_equal(next(&s), LEASE_ELECTION_READ);
+    answer(&s, LEASE_ELECTION_DONE, &own);
     assert_true(lease_election_leads(&s.election));
 }
 
@@ -456,7 +506,9 @@ static void a_new_lease_ends_the_wait_for_the_former_owner(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_owner_that_creates_the_lease_leads_for_ever),
+        cmocka_unit_test(an_owner_leads_only_while_it_can_read_its_lease),
+        cmocka_unit_test(an_owners_deadline_counts_from_when_it_sent_a_successful_read),
+        cmocka_unit_test(a_long_retry_after_does_not_stop_an_owner),
         cmocka_unit_test(an_owner_that_comes_second_follows_who_holds_it),
         cmocka_unit_test(the_lease_of_a_pod_that_is_over_is_taken),
         cmocka_unit_test(a_pod_that_is_over_is_never_named),

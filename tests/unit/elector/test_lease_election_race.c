@@ -398,30 +398,29 @@ static int await_leader(struct race *r, uint64_t seed)
 
 /*
  * The server goes away for ten minutes. What was written last is at most as old as that moment, so everybody who watches
- * the Lease may take it a duration later: then the renewer has stopped. An owner has nothing to fear, and leads on.
+ * the Lease may take it a duration later: then the renewer has stopped. An owner stops too, and leads again afterward.
  */
 static void be_gone_for_minutes(enum lease_election_strategy strategy, uint64_t seed)
 {
     struct race *r = race_new(strategy, seed);
     int leader = await_leader(r, seed);
-    struct mono lapsed = mono_add_us(r->now, 6 * SECOND);
+    struct mono lapsed =
+        mono_add_us(r->now, strategy == LEASE_ELECTION_OWNER ? HOLDER_VERIFIED_US : 6 * SECOND);
     r->server.away_until = mono_add_us(r->now, 600 * SECOND);
     while (mono_before(r->now, r->server.away_until)) {
         r->now = mono_add_us(r->now, STEP_US);
         run_step(r, seed);
-        if (strategy == LEASE_ELECTION_OWNER) {
-            assert_int_equal(leader_of(r), leader);
-        } else if (!mono_before(r->now, lapsed)) {
+        if (!mono_before(r->now, lapsed)) {
             assert_int_equal(leader_of(r), -1);
         }
     }
     uint64_t before = r->server.version;
-    leader = await_leader(r, seed); /* it is back */
-    assert_true(leader >= 0 && (strategy == LEASE_ELECTION_OWNER || r->server.version > before));
+    int next_leader = await_leader(r, seed); /* it is back */
+    assert_true(strategy == LEASE_ELECTION_OWNER ? next_leader == leader : r->server.version > before);
     free(r);
 }
 
-static void renewers_stop_and_owners_stay_when_the_api_server_is_gone_for_minutes(void **state)
+static void leaders_stop_when_the_api_server_is_gone_for_minutes(void **state)
 {
     for (uint64_t seed = 1; seed <= 1 + seeds / 16; seed++) {
         be_gone_for_minutes(LEASE_ELECTION_RENEW, seed);
@@ -456,7 +455,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(at_most_one_renewer_leads_whatever_goes_wrong),
         cmocka_unit_test(at_most_one_owner_leads_whatever_goes_wrong),
-        cmocka_unit_test(renewers_stop_and_owners_stay_when_the_api_server_is_gone_for_minutes),
+        cmocka_unit_test(leaders_stop_when_the_api_server_is_gone_for_minutes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
