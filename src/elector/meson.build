@@ -22,6 +22,7 @@ elector_lib = static_library(
     'deferral.c',
     'eligibility.c',
     'lease_election.c',
+    'lease_requests.c',
     'elector.c',
     'health.c',
     'holder.c',
