@@ -91,6 +91,7 @@ static void observe_status(struct application *a, const struct kube_pod_call *ca
         a->failing_since = MONO_NEVER;
     }
     a->restarts = state->restarts;
+    a->has_working_container = state->has_working_container;
     bool is_tolerated = failing && holds && !was_down && mono_sub(now, a->failing_since) < GRACE_US;
     if (!failing || is_tolerated) {
         a->state = APPLICATION_WORKING;

@@ -36,6 +36,7 @@ enum application_state {
 
 struct application {
     enum application_state state;
+    bool has_working_container; /* As of the last read that decided `state`. */
 
     struct application_options options;
     struct kube_pod_call call;

@@ -21,5 +21,7 @@ struct eligibility eligibility_decide(const struct eligibility_inputs *inputs)
             inputs->current_check == RELEASE_CHECK_NO_LEASE && inputs->permission == RELEASE_DENIED;
     }
     result.may_lead = result.may_lead && inputs->is_healthy;
+    result.delays_release =
+        !result.may_lead && inputs->application != APPLICATION_WORKING && inputs->has_working_container;
     return result;
 }

@@ -15,11 +15,13 @@ struct eligibility_inputs {
     bool lease_exists;
     enum release_check_case current_check;
     enum release_permission permission; /* What the current check has found. */
+    bool has_working_container;
 };
 
 struct eligibility {
     bool may_lead;
     enum release_check_case next_check;
+    bool delays_release; /* True if the pod may not lead, but its application may be in a unit of work. */
 };
 
 struct eligibility eligibility_decide(const struct eligibility_inputs *inputs);

@@ -28,7 +28,7 @@ static struct lease_write make_write(const struct lease_election *election, cons
 }
 
 /*
- * Returns true if this pod must release the Lease now.
+ * Returns true if this pod must release the Lease.
  *
  * With --strategy=renew, the pod releases the Lease when it is unhealthy or stopping. It gives up after
  * RELEASE_TRIES failures, because the Lease expires anyway.
@@ -154,7 +154,7 @@ static enum lease_election_action choose_action(struct lease_election *election,
     if (election->read_needed && (!stopped || (election->write_unconfirmed && is_renew(election)))) {
         return LEASE_ELECTION_READ;
     }
-    if (release_is_due(election)) {
+    if (release_is_due(election) && (stopped || !mono_before(now, election->release_at))) {
         *write = make_write(election, "", false, wall);
         if (!is_renew(election)) {
             write->renewed = (struct wall){0};
@@ -435,6 +435,7 @@ struct mono lease_election_next_wakeup(const struct lease_election *election, st
         wake_at(&wake, mono_add_us(election->verified_at, VERIFY_US), now);
         wake_at(&wake, mono_add_us(election->verified_at, HOLDER_VERIFIED_US), now);
     }
+    wake_at(&wake, election->release_at, now);
     wake_at(&wake, election->free_at, now);
     if (needs_holder_poll(election, now)) {
         wake_at(&wake, election->holder.poll_at, now);

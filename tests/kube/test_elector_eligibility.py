@@ -1,7 +1,7 @@
 """Only a pod whose application can work leads. The sidecars have the permissions of the build 3 example unless a test says otherwise."""
 import pytest
 
-from elector import Subscriber, leading, pod, wait_for
+from elector import Subscriber, leading, one_leads, pod, wait_for
 from harness.agent import free_port
 from harness.previous import PREVIOUS, released
 from test_elector import holder, lease
@@ -79,6 +79,35 @@ def test_a_leader_in_a_crash_loop_steps_down_and_campaigns_again_after_recovery(
     kube.remove("Pod", "second")
     clock.wait_for(first.leads, "the recovered pod to lead")
     assert not any(request["code"] == 403 for request in kube.requests)
+
+
+def assert_release_is_delayed(clock, leader, follower):
+    """Call this when the leader's pod has begun to fail."""
+    clock.wait_for(lambda: not leader.leads(), "the leader to step down", step=0.5)
+    clock.advance(7, step=1)
+    assert leading([leader, follower]) == []
+    clock.wait_for(follower.leads, "the failover", 5)
+
+
+@STRATEGIES
+def test_a_unit_of_work_can_finish_after_another_container_has_failed(kube, sidecar, clock, strategy):
+    two = [sidecar(name, {"app": None, "logs": None}, strategy=strategy) for name in "ab"]
+    for _ in range(2):
+        leader = one_leads(two)
+        (follower,) = set(two) - {leader}
+        set_state(kube, follower.name, app=None, logs=None)
+        set_state(kube, leader.name, app=None, logs="CrashLoopBackOff")
+        assert_release_is_delayed(clock, leader, follower)
+
+
+@STRATEGIES
+@pytest.mark.parametrize("logs, container", [("CrashLoopBackOff", None), (None, "app")], ids=["all failing", "container"])
+def test_the_release_is_immediate_if_the_application_cannot_be_working(kube, sidecar, clock, strategy, logs, container):
+    leader = sidecar("a", {"app": None, "logs": None}, strategy=strategy, container=container)
+    wait_for(leader.leads, "the pod to lead")
+    set_state(kube, "a", app="CrashLoopBackOff", logs=logs)
+    clock.wait_for(lambda: not leader.leads(), "the leader to step down", step=1)
+    wait_for(lambda: not holder(kube), "the release", 5)
 
 
 def test_container_limits_the_check_to_one_container(sidecar):

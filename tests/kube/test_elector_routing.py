@@ -9,6 +9,7 @@ from elector import Elector, leading, one_leads, pod, wait_for
 from harness.agent import VARIANT
 from manifests import guide_objects
 from test_elector import run
+from test_elector_eligibility import assert_release_is_delayed
 
 USER = "system:serviceaccount:default:my-app"
 LABEL = "election-agent/pod-uid"
@@ -119,6 +120,7 @@ def test_a_leader_that_is_no_longer_ready_is_replaced(kube, sidecar, clock, stra
         (other,) = set(two) - {leader}
         put_pod(kube, other.name)
         put_pod(kube, leader.name, False)
+        assert_release_is_delayed(clock, leader, other)
         clock.wait_for(lambda e=other: leading(two) == [e] and selected(kube, two) == [e.name], "the failover", step=1)
         wait_for(lambda e=leader: "releasing the lease" in e.output and "unready status: [app]" in e.output, "the warning")
 

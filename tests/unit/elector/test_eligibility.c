@@ -48,9 +48,38 @@ static void a_pod_in_doubt_leads_only_if_it_cannot_release_the_lease(void **stat
     }
 }
 
+static void a_release_is_delayed_while_the_application_may_be_working(void **state)
+{
+    static const struct {
+        enum application_state application;
+        bool has_working_container;
+        bool is_healthy;
+        enum release_permission permission;
+        bool delays_release;
+    } rows[] = {
+        {APPLICATION_IN_DOUBT, true, true, RELEASE_ALLOWED, true},
+        {APPLICATION_IN_DOUBT, true, true, RELEASE_DENIED, false},
+        {APPLICATION_DOWN, true, true, RELEASE_UNCHECKED, true},
+        {APPLICATION_DOWN, false, true, RELEASE_UNCHECKED, false},
+        {APPLICATION_WORKING, true, false, RELEASE_UNCHECKED, false},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct eligibility_inputs inputs = {.is_healthy = rows[i].is_healthy,
+                                            .application = rows[i].application,
+                                            .has_working_container = rows[i].has_working_container,
+                                            .holds_lease = true,
+                                            .lease_exists = true,
+                                            .permission = rows[i].permission};
+        if (eligibility_decide(&inputs).delays_release != rows[i].delays_release) {
+            fail_msg("row %zu", i);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_release_is_delayed_while_the_application_may_be_working),
         cmocka_unit_test(a_pod_in_doubt_leads_only_if_it_cannot_release_the_lease)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -93,9 +93,58 @@ static void earlier_failures_do_not_delay_the_release_at_shutdown(void **state)
     assert_int_equal(fail_writes(&s, LEASE_ELECTION_FAILED, 400 * MS, &last), 3);
 }
 
+/* The leader becomes unhealthy during a request, which then fails. */
+static void win_and_delay_release(struct scene *s, enum lease_election_strategy strategy)
+{
+    scene_init(s, strategy);
+    if (strategy == LEASE_ELECTION_OWNER) {
+        win_as_owner(s);
+    } else {
+        win_by_renewing(s);
+    }
+    pass(s, 5 * SECOND);
+    assert_int_not_equal(next(s), LEASE_ELECTION_NOTHING);
+    lease_election_delay_release(&s->election, mono_add_us(s->now, 10 * SECOND));
+    lease_election_set_health(&s->election, false, s->now);
+    expect_leader(s, "");
+    answer(s, LEASE_ELECTION_FAILED, NULL);
+}
+
+static void the_retry_of_a_pending_request_does_not_shorten_the_delay_of_a_release(void **state)
+{
+    static const enum lease_election_strategy strategies[] = {LEASE_ELECTION_OWNER, LEASE_ELECTION_RENEW};
+    for (size_t i = 0; i < ARRAY_LENGTH(strategies); i++) {
+        struct scene s;
+        struct mono last;
+        win_and_delay_release(&s, strategies[i]);
+        assert_int_equal(fail_writes(&s, LEASE_ELECTION_FAILED, 10 * SECOND - 10 * MS, &last), 0);
+        assert_int_equal(lease_election_next_wakeup(&s.election, s.now).us, s.now.us + 10 * MS);
+        pass(&s, 10 * MS);
+        assert_int_equal(next(&s), LEASE_ELECTION_UPDATE);
+        assert_string_equal(s.write.holder, "");
+    }
+}
+
+static void a_recovery_or_a_shutdown_does_not_wait_for_a_delayed_release(void **state)
+{
+    struct scene s;
+    win_and_delay_release(&s, LEASE_ELECTION_RENEW);
+    pass(&s, SECOND);
+    lease_election_set_health(&s.election, true, s.now);
+    assert_int_equal(next(&s), LEASE_ELECTION_UPDATE);
+    assert_string_equal(s.write.holder, "me");
+
+    win_and_delay_release(&s, LEASE_ELECTION_RENEW);
+    lease_election_stop(&s.election, s.now);
+    assert_int_equal(next(&s), LEASE_ELECTION_UPDATE);
+    assert_string_equal(s.write.holder, "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_retry_of_a_pending_request_does_not_shorten_the_delay_of_a_release),
+        cmocka_unit_test(a_recovery_or_a_shutdown_does_not_wait_for_a_delayed_release),
         cmocka_unit_test(every_kind_of_write_backs_off),
         cmocka_unit_test(a_leader_retries_until_just_before_its_deadline),
         cmocka_unit_test(earlier_failures_do_not_delay_the_release_at_shutdown),
