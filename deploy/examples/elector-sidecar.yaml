@@ -51,7 +51,7 @@ spec:
     spec:
       serviceAccountName: my-app
       # A native sidecar (Kubernetes 1.29 or later) stops after the application and lets Jobs complete. On
-      # older versions, move it to `containers` and remove restartPolicy.
+      # older versions, move it to `containers`, remove restartPolicy, and set ELECTOR_STRATEGY to owner.
       initContainers:
         - name: elector
           image: elector:1.1.0
@@ -67,6 +67,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: ELECTOR_STRATEGY
+              value: renew
             - name: ELECTOR_HTTP
               value: 127.0.0.1:6060
             # The sidecar starts first. The default ports, 8080 and 9090, would be taken from the application.

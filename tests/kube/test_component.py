@@ -1,17 +1,22 @@
-"""The kustomize components that add the sidecar, and the ports of the supplied sidecar manifests."""
+"""The kustomize components that add the sidecar, and the ports and strategy of the supplied sidecar manifests."""
+import json
 import os
+import re
 import shutil
 import subprocess
 
 import pytest
 import yaml
 
-from elector import one_leads, wait_for
+import apiserver
+from elector import one_leads, pod, wait_for
 from harness.agent import SLOW
+from harness.program import BUILD, Program
 from harness.version import VERSION
 from manifests import DEPLOY, guide_objects, leadership_check, write_kustomization
 from test_manifests import known_variables, of_kind
 
+EXAMPLE, COMPONENT = "examples/elector-sidecar.yaml", "kustomize/components/elector-sidecar/sidecar.yaml"
 needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
 
 
@@ -29,14 +34,40 @@ def pod_of(deployment):
     return deployment["spec"]["template"]["spec"]
 
 
-@pytest.mark.parametrize("path", ["examples/elector-sidecar.yaml", "kustomize/components/elector-sidecar/sidecar.yaml"])
-def test_the_sidecar_leaves_8080_and_9090_to_the_application(path):
+def sidecar_of(path):
     (deployment,) = of_kind(yaml.safe_load_all((DEPLOY / path).read_text()), "Deployment")
     (sidecar,) = pod_of(deployment)["initContainers"]
+    return sidecar
+
+
+@pytest.mark.parametrize("path, annotation, renews", [(EXAMPLE, "", True), (COMPONENT, "", True), (COMPONENT, "renew", True), (COMPONENT, "owner", False)])
+def test_the_supplied_sidecar_renews_unless_an_annotation_selects_owner(kube, tmp_path, path, annotation, renews):
+    """Resolves the variables and arguments as the kubelet does."""
+    sidecar = sidecar_of(path)
+    fields = {"metadata.name": "pod-0", "metadata.namespace": "default", "metadata.annotations['election-agent/election']": "my-app",
+              "metadata.annotations['election-agent/strategy']": annotation}
+    env = {v["name"]: v["value"] if "value" in v else fields.get(v["valueFrom"]["fieldRef"]["fieldPath"], "") for v in sidecar["env"]}
+    arguments = [re.sub(r"\$\((\w+)\)", lambda match: env[match[1]], argument) for argument in sidecar.get("command", [])[1:]]
+    (tmp_path / "config").write_text(json.dumps(apiserver.kubeconfig(kube, None, None)))
+    kube.put(pod("pod-0"))
+    elector = Program()
+    elector.run(BUILD / "elector", *arguments, "--http=127.0.0.1:0", "--probe-address=0", "--metrics-address=0",
+                f"--kubeconfig={tmp_path / 'config'}", env=env)
+    try:
+        lease = elector.wait_for(lambda: kube.get("Lease", "my-app"), "the election")
+    finally:
+        elector.stop()
+    assert ("renewTime" in lease["spec"], "ownerReferences" in lease["metadata"]) == (renews, not renews)
+    assert "warn" not in elector.output.lower()
+
+
+@pytest.mark.parametrize("path", [EXAMPLE, COMPONENT])
+def test_the_sidecar_leaves_8080_and_9090_to_the_application(path):
+    sidecar = sidecar_of(path)
     variables = {variable["name"]: variable.get("value") for variable in sidecar["env"]}
     ports = {int(variables[name].rpartition(":")[2]) for name in ("ELECTOR_PROBE_ADDRESS", "ELECTOR_METRICS_ADDRESS")}
     assert ports == {port["containerPort"] for port in sidecar["ports"]} == {28080, 29090}
-    assert set(variables) <= known_variables()
+    assert set(variables) - {"ANNOTATED_STRATEGY"} <= known_variables()
 
 
 def test_the_guides_role_allows_only_its_own_election(kube_servers, electors):
@@ -137,7 +168,7 @@ def test_a_name_prefix_reaches_every_reference(tmp_path, kind):
     objects = kustomize(tmp_path)
     (workload,) = of_kind(objects, kind)
     assert workload["spec"]["template"]["metadata"]["annotations"] == {
-        "election-agent/election": "blue-my-app", "election-agent/service": "blue-my-app-leader", "election-agent/strategy": "renew"}
+        "election-agent/election": "blue-my-app", "election-agent/service": "blue-my-app-leader"}
     assert pod_of(workload)["serviceAccountName"] == "blue-my-app"
     assert pod_of(workload)["volumes"][0]["projected"]["sources"][1]["configMap"]["name"] == "kube-root-ca.crt"
     assert [binding["subjects"][0]["name"] for binding in of_kind(objects, "RoleBinding")] == ["blue-my-app"] * 2
@@ -153,5 +184,5 @@ def test_an_overlay_that_renames_the_images_keeps_a_tag_that_it_sets(tmp_path, t
               for name in ("election-agent", "registry.example/elector")]
     (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump({"resources": ["app", "deploy/kustomize/overlays/leases"], "images": images}))
     pods = [pod_of(deployment) for deployment in of_kind(kustomize(tmp_path), "Deployment")]
-    used = {container["image"] for pod in pods for container in pod["containers"] + pod.get("initContainers", [])}
+    used = {container["image"] for spec in pods for container in spec["containers"] + spec.get("initContainers", [])}
     assert {f"{image['newName']}:{tag or VERSION}" for image in images} <= used
