@@ -91,6 +91,7 @@ static void observe_status(struct application *a, const struct kube_pod_call *ca
         a->failing_since = MONO_NEVER;
     }
     a->restarts = state->restarts;
+    a->has_working_container = state->has_working_container;
     bool is_tolerated = failing && holds && !was_down && mono_sub(now, a->failing_since) < GRACE_US;
     if (!failing || is_tolerated) {
         a->state = APPLICATION_WORKING;
@@ -114,7 +115,7 @@ void application_observe(struct application *a, const struct kube_pod_call *call
     }
     if (call->err != EA_OK) {
         /*
-         * A leader continues during an API server outage, and the failing Lease requests log it. A follower
+         * An API server outage is left to the leader's deadline, and the failing Lease requests log it. A follower
          * that must be ready waits for a successful read, because its application may still be starting.
          */
         if (a->options.needs_ready && !holds && !is_down(a)) {
