@@ -1,5 +1,5 @@
-# An application with the elector sidecar. It polls $ELECTOR_GET_URL or subscribes to $ELECTOR_SSE_URL, and
-# compares the leader with $POD_NAME. See examples/elector for code.
+# An application with the elector sidecar. It requests $ELECTOR_LEADER_URL before each unit of work, and
+# starts that unit only if the status is 200. See examples/elector for code.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -312,6 +312,11 @@ static enum err unknown_flag(struct error *error, struct str name)
                : error_set(error, EA_CONFIG, "--%s: unknown flag; see --help", shown);
 }
 
+static bool is_set(const char *value)
+{
+    return value != NULL && str_trim(str_of(value)).n > 0; /* Manifests often use "" for "not set". */
+}
+
 /* Parses the command line. The value of the flag rows[i] is stored in given[i]. */
 static enum err read_flags(const char **given, int argc, char *const *argv, enum options_action *action,
                            struct error *error)
@@ -339,7 +344,10 @@ static enum err read_flags(const char **given, int argc, char *const *argv, enum
             return error_set(error, EA_CONFIG, "--%s requires a value: --%s=%s", row->flag, row->flag,
                              row->argument);
         }
-        given[row - rows] = value != NULL ? value : argv[++i];
+        value = value != NULL ? value : argv[++i];
+        if (is_set(value)) {
+            given[row - rows] = value;
+        }
     }
     return EA_OK;
 }
@@ -368,11 +376,6 @@ static enum err trim_and_read_value(struct options *options, const struct flag_r
         source.value = text;
     }
     return read_value(options, row, &source, error);
-}
-
-static bool is_set(const char *value)
-{
-    return value != NULL && str_trim(str_of(value)).n > 0; /* Manifests often use "" for "not set". */
 }
 
 static enum err default_pod_name(struct options *options, char *const *env, struct error *error)

@@ -67,7 +67,7 @@ def test_the_sidecar_leaves_8080_and_9090_to_the_application(path):
     variables = {variable["name"]: variable.get("value") for variable in sidecar["env"]}
     ports = {int(variables[name].rpartition(":")[2]) for name in ("ELECTOR_PROBE_ADDRESS", "ELECTOR_METRICS_ADDRESS")}
     assert ports == {port["containerPort"] for port in sidecar["ports"]} == {28080, 29090}
-    assert set(variables) - {"ANNOTATED_STRATEGY"} <= known_variables()
+    assert set(variables) <= known_variables()
 
 
 def test_the_guides_role_allows_only_its_own_election(kube_servers, electors):

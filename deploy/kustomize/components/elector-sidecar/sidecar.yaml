@@ -9,9 +9,9 @@ spec:
         - name: elector
           image: elector:1.1.0
           restartPolicy: Always
-          # An empty flag counts as unset, so ELECTOR_STRATEGY applies unless the pod has the annotation.
-          # The flag is not in `args`, which an application's own patch would replace.
-          command: [/usr/bin/elector, "--strategy=$(ANNOTATED_STRATEGY)"]
+          # The second flag is empty, and so ignored, unless the pod has the annotation.
+          # The flags are not in `args`, which an application's own patch would replace.
+          command: [/usr/bin/elector, --strategy=renew, "--strategy=$(ELECTOR_STRATEGY)"]
           env:
             - name: ELECTOR_ELECTION
               valueFrom: {fieldRef: {fieldPath: "metadata.annotations['election-agent/election']"}}
@@ -19,9 +19,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - {name: ELECTOR_STRATEGY, value: renew}
             # A missing annotation gives an empty variable, which counts as unset.
-            - name: ANNOTATED_STRATEGY
+            - name: ELECTOR_STRATEGY
               valueFrom: {fieldRef: {fieldPath: "metadata.annotations['election-agent/strategy']"}}
             - name: ELECTOR_SERVICE
               valueFrom: {fieldRef: {fieldPath: "metadata.annotations['election-agent/service']"}}
