@@ -70,12 +70,11 @@ enum err config_file_read_utf8(const char *path, struct buf *out, struct error *
         return error_set(error, EA_CONFIG, "%s contains a NUL byte, as UTF-16 does; save it as UTF-8", shown);
     }
     const struct str byte_order_mark = STR("\xef\xbb\xbf");
+    char line_end = memchr(out->p, '\n', out->n) != NULL ? '\n' : '\r';
     size_t n = 0;
     for (size_t i = str_starts(buf_str(out), byte_order_mark) ? byte_order_mark.n : 0; i < out->n; i++) {
-        if (out->p[i] != '\r') {
-            out->p[n++] = out->p[i];
-        } else if (i + 1 == out->n || out->p[i + 1] != '\n') {
-            out->p[n++] = '\n';
+        if (!str_starts(str_from(out->p + i, out->n - i), STR("\r\n"))) {
+            out->p[n++] = out->p[i] == line_end ? '\n' : out->p[i];
         }
     }
     out->n = n;

@@ -15,6 +15,7 @@ static void utf8_loses_its_mark_and_utf16_is_rejected(void **state)
         {STR_INIT("\xef\xbb\xbf"), ""},
         {STR_INIT("\xef\xbb\xbfx=\xc3\xbc\r\ny\r\n"), "x=\xc3\xbc\ny\n"},
         {STR_INIT("x\r\ry\r"), "x\n\ny\n"},
+        {STR_INIT("# x\ry\n"), "# x\ry\n"},
         {STR_INIT("# \xfc\nx"), "# \xfc\nx"},
         {STR_INIT("\xff\xfex\0\n\0"), NULL},
         {STR_INIT("\xfe\xff\0x\0\n"), NULL},
