@@ -17,7 +17,7 @@ from harness.previous import released
 from harness.procedures import LONG_TERMS, TERM_MS
 from harness.program import wait_for
 from harness.redis_setup import is_in_quorum, servers  # noqa: F401
-from harness.rest_calls import campaign, leader_of, resign
+from harness.rest_calls import campaign, extend, leader_of, resign
 from harness.stored_data import AT_NOON, DAILY, DIRECTORY, STORES, Kubernetes
 
 # A date in the past shows immediately if a test depends on the current date.
@@ -67,6 +67,9 @@ class Recorder:
         """Several names, so that each shard has some."""
         for election in "job", "mail", "index", "billing", "search":
             self.lead(election, "a")
+
+    def renewal(self):
+        assert extend(self.agent, "mail", term=TERM_MS, **self.leases["mail"])[0] == 200
 
     def options(self):
         self.expect("/elections/default/job", "term", "elected_at")
@@ -168,8 +171,8 @@ class Recorder:
         assert self.clock.call(self.agent.json, "PUT", "/status", {"state": "standby"})[0] == 200
 
 
-FEATURES = ("lease options operator_options metadata checkpoint periodic_job scheduled_job failed_job paused_job library_job requested_job "
-            "shard_group handover step_down disputed_lease paused_lease store_id standby").split()
+FEATURES = ("lease renewal options operator_options metadata checkpoint periodic_job scheduled_job failed_job paused_job library_job "
+            "requested_job shard_group handover step_down disputed_lease paused_lease store_id standby").split()
 
 
 @pytest.fixture(autouse=True)
@@ -206,6 +209,20 @@ def test_sidecar(request, clock, strategy):
     store = Kubernetes(request)
     wait_for(store.start_sidecar(request, "first", strategy=strategy, program=released("elector")).leads, "the Lease")
     write(strategy, clock, store.save())
+
+
+def test_resumed_pause(request, agents, clock):
+    """A long pause by a handover has ended, on a Redis server whose leaders use a short term."""
+    store = STORES["redis"](request)
+    agent = agents(**store.settings, **LONG_TERMS)
+    agent.program = released("election-agent")
+    recorder = Recorder(clock, agent.start(clock=clock), store)
+    assert campaign(agent, "job", "a", 15000)[1]["elected"]
+    recorder.electctl("elect", "handover", "job", "maintenance", f"{TERM_MS}ms", "--drain=0")
+    recorder.electctl("elect", "resign", "job", "maintenance")
+    clock.advance(2)
+    agent.stop()
+    write("resumed", clock, store.save())
 
 
 def test_events(agents, redis, clock):

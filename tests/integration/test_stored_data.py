@@ -80,6 +80,16 @@ def test_the_first_postgres_tables_get_the_version_index(request, agents, clock)
     clock.wait_for(lambda: store.server.sql(has_index) == "t", "the index")
 
 
+@for_each("resumed")
+def test_a_pause_that_has_ended_does_not_lengthen_a_redis_hold_off(request, agents, clock, file):
+    recording = read_recording(file)
+    store = STORES["redis"](request)
+    store.restore(recording["data"])
+    agent = agents(**store.settings, **LONG_TERMS).start(clock=clock)
+    assert not campaign(agent, "other", "b", 15000)[1].get("elected")
+    clock.wait_for(lambda: campaign(agent, "other", "b", 15000)[1].get("elected"), "the end of the hold-off", 40)
+
+
 @for_each("owner", "renew")
 def test_a_sidecar_respects_a_stored_lease(request, clock, file):
     store, strategy = Kubernetes(request), file.stem.partition("-")[0]
