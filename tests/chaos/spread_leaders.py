@@ -28,7 +28,7 @@ class SpreadLeaders(contextlib.ExitStack):
                 election = election_agent.Election(f"{route.name}-spread-{uuid.uuid4().hex[:8]}", endpoints=[agent.url for agent in route.agents],
                                                    term=self.term, logger=SILENT)
                 stack.callback(election.close)
-                election.start(self.lead)
+                election.supervise(self.lead)
                 INTERRUPTED.wait(self.term / 3 / COUNT)
                 poll(election.is_leader, "a Python leader")
             self.push(stack.pop_all())
