@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/postgres_url.h"
 #include "base/redis_url.h"
+#include "base/secret.h"
 #include "config/value.h"
 
 static const struct store_scheme {
@@ -106,6 +107,10 @@ static enum err apply(struct config *config, struct error *error)
                              "unknown store; expected a " REDIS_SCHEME_NAMES
                              ", unix://, postgres:// or postgresql:// "
                              "URL, kubernetes[:NAMESPACE], embedded[:DIRECTORY] or memory");
+        }
+        if (!scheme->is_url && (secret_has_parameter(rest) || secret_has_credentials(rest))) {
+            return error_set(error, EA_CONFIG,
+                             "the text after \"%s:\" seems to contain a password; remove it", scheme->name);
         }
         if (urls->n > 1 && strcmp(scheme->driver, "redis") != 0) {
             return error_set(error, EA_CONFIG,

@@ -31,6 +31,8 @@ STORES = [
     "rediss://127.0.0.1:1?ssl_ca_certs=/ca;password={}",
     "unix:///none/redis.sock;password={}",
     "Host=/none;Password={}",
+    "kubernetes:shop;password={}",
+    "embedded:/none/db;password={}",
 ]
 COMMANDS = [
     ["election-agent", "--check-config"], ["election-agent"], ["election-agent", "monitor"], ["election-agent", "exec", "--", "true"],
