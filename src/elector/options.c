@@ -345,7 +345,8 @@ static enum err read_flags(const char **given, int argc, char *const *argv, enum
                              row->argument);
         }
         value = value != NULL ? value : argv[++i];
-        if (is_set(value)) {
+        /* The kustomize component gives a default strategy, and then an annotation that may be missing. */
+        if (is_set(value) || row->type != STRATEGY) {
             given[row - rows] = value;
         }
     }
