@@ -60,13 +60,16 @@ bool secret_has_parameter(struct str text)
         while (at < text.n && (is_letter(text.p[at]) || is_digit(text.p[at]) || text.p[at] == '_')) {
             at++;
         }
+        struct str name = str_from(text.p + start, at - start);
+        struct str rest = str_trim(str_from(text.p + at, text.n - at));
+        bool follows_semicolon = start > 0 && text.p[start - 1] == ';';
         /* A name after a dot is a setting of a PostgreSQL session, as in "-c app.secret=1". */
-        if (is_password_parameter(str_from(text.p + start, at - start)) &&
-            (start == 0 || text.p[start - 1] != '.')) {
-            struct str rest = str_trim(str_from(text.p + at, text.n - at));
-            if (str_starts(rest, STR("=")) || str_starts(rest, STR("%3D")) || str_starts(rest, STR("%3d"))) {
-                return true;
-            }
+        bool is_password = (is_password_parameter(name) && (start == 0 || text.p[start - 1] != '.')) ||
+                           (follows_semicolon && str_eq_nocase(name, STR("pass")));
+        if (is_password &&
+            (str_starts(rest, STR("=")) || str_starts(rest, STR("%3D")) || str_starts(rest, STR("%3d")) ||
+             (follows_semicolon && str_starts(rest, STR(":"))))) {
+            return true;
         }
     }
     return false;

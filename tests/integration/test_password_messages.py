@@ -11,6 +11,9 @@ SECRET = "Plum7Kettle"
 STORES = [
     "host=/none;database=shop;username=shop;password={}",
     "host=/none;Pwd={}",
+    "host=/none;pass={}",
+    "host=/none;password:{}",
+    "redis://127.0.0.1:1?master_name=main;pass={}",
     "host=/none user=shop;password={}",
     "host=/none dbname='shop; Password = {}'",
     "host=/none sslmode=require;password={}",
@@ -79,3 +82,7 @@ def test_a_valid_store_that_resembles_one_is_accepted(tmp_path, store):
 ])
 def test_a_connection_string_in_the_wrong_argument_is_not_quoted(tmp_path, command, text):
     assert run(tmp_path, [word.format(text.format(SECRET)) for word in command]).returncode > 0
+
+
+def test_a_role_can_have_a_colon_and_an_at_sign(tmp_path):
+    assert run(tmp_path, ["election-agent", "--check-config"], EA_STORE="host=/none user=corp:ann@example.com").returncode == 0

@@ -489,7 +489,10 @@ enum err pg_check_passwords(const PQconninfoOption *parameters, struct error *er
             continue;
         }
         bool is_free_text = str_ends(name, STR("application_name")) || str_eq(name, STR("options"));
-        if (secret_has_parameter(value) || (!is_free_text && secret_has_credentials(value))) {
+        /* A role can be named like corp:ann@example.com, and is the default database. */
+        bool is_role = (str_eq(name, STR("user")) || str_eq(name, STR("dbname"))) && p->val != NULL &&
+                       strstr(p->val, "://") == NULL;
+        if (secret_has_parameter(value) || (!is_free_text && !is_role && secret_has_credentials(value))) {
             return reject_password_in(p->keyword, error);
         }
     }
