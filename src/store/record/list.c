@@ -55,7 +55,8 @@ void cas_list_forget(struct cas_entry *entry)
 /* A write-back (H4) stores the rest of the hold-off in the lease, so this process need not know its length. */
 static bool is_held_off(const struct cas_view *view, struct mono now)
 {
-    return (view->record.inherited || !view->record.settled) && view_lease(view, now).is_overdue;
+    bool survived_loss = view->record.inherited || (view->epoch.follows_loss && !view->record.settled);
+    return survived_loss && view_lease(view, now).is_overdue;
 }
 
 static void list_leaders(const struct cas_store *store, struct election_request *request)
