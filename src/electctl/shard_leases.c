@@ -1,6 +1,21 @@
 #include "electctl/shard_leases.h"
 
-#define PAGE_SIZE 600 /* large enough for all shards and slots of the largest group */
+#define PAGE_SIZE   600 /* large enough for all shards and slots of the largest group */
+#define RETRY_MS    200
+#define RETRIES_MAX 50
+
+/* Waits for a rate limit, which a listing of many groups can reach. */
+static enum outcome read_page(struct ctl_session *session, struct str prefix, struct str after)
+{
+    const struct election_request request = {
+        .op = OP_LIST, .kind = str_of(session->kind), .after = after, .page_size = PAGE_SIZE};
+    session_read_page(session, &request, prefix);
+    for (int i = 0; i < RETRIES_MAX && session->response.status == err_http(EA_EXHAUSTED); i++) {
+        session_wait(session, RETRY_MS);
+        session_read_page(session, &request, prefix);
+    }
+    return output_failure(&session->response, session->invocation->global->output);
+}
 
 /*
  * ListLeaders accepts an election name as its page token, so the listing can skip other names with the group's
@@ -12,7 +27,7 @@ enum outcome shard_leases_list(struct ctl_session *session, struct str group, js
     struct str after = shard_group_next_page(group, STR(""), arena);
     struct str prefix = arena_format(arena, "%.*s.", STR_ARG(group));
     while (after.n > 0) {
-        enum outcome outcome = session_list_leaders(session, prefix, after, PAGE_SIZE);
+        enum outcome outcome = read_page(session, prefix, after);
         if (outcome != OUTCOME_SUCCESS) {
             return outcome;
         }

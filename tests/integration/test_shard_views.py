@@ -120,6 +120,16 @@ def test_the_status_page_shows_the_history_of_a_group_and_keeps_it_after_its_las
         page = Page(chromium, agent.url + "/")
 
 
+def test_electctl_lists_more_groups_than_the_rate_limit_allows_at_once(agents):
+    agent = agents().start()
+    for number in range(12):
+        settle([Member(agent, "ann", shards=1, group=f"group-{number}", term=10 * TERM_MS)])
+    agent.stop()
+    agent.settings["LIMIT_CALLER_RATE"] = 5
+    status, listed = Electctl(agent.start()).json("elect", "shards")
+    assert (status, len(listed["groups"])) == (YES, 12) and agent.metric("election_agent_limited_total") > 0
+
+
 @pytest.fixture
 def held_off(request, agents, clock):
     """An agent after a crash of PostgreSQL, during which the owner of shard 1 has died. The owner of shard 0 renews."""
