@@ -491,7 +491,7 @@ enum err pg_check_passwords(const PQconninfoOption *parameters, struct error *er
         bool is_free_text = str_ends(name, STR("application_name")) || str_eq(name, STR("options"));
         /* A role can be named like corp:ann@example.com, and is the default database. */
         bool is_role = (str_eq(name, STR("user")) || str_eq(name, STR("dbname"))) && p->val != NULL &&
-                       strstr(p->val, "://") == NULL;
+                       strchr(p->val, '/') == NULL;
         if (secret_has_parameter(value) || (!is_free_text && !is_role && secret_has_credentials(value))) {
             return reject_password_in(p->keyword, error);
         }
