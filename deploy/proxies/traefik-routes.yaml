@@ -7,6 +7,8 @@
 #     sed -i -E '/# without m?tls\s*$/d; s/^( *)#m?tls /\1/' traefik-routes.yaml
 #   Health checks without TLS, which a busy agent can still pass. The agents need `admin: {port: 8081, tls: false}`:
 #     sed -i -E '/# without admin\s*$/d; s/^( *)#admin /\1/' traefik-routes.yaml
+#   The status page and the HTTP API under the path prefix /elections-ui/ too:
+#     sed -i -E 's/^( *)#prefix /\1/' traefik-routes.yaml
 
 # gRPC has its own route, because it requires HTTP/2. All other requests use HTTP/1.1. On one shared connection, they
 # would wait for TCP's retransmissions after a network outage, and leaders would stop.
@@ -16,12 +18,19 @@ http:
       entryPoints: [election]
       rule: PathPrefix(`/`)
       service: election-http
+      #prefix middlewares: [election-slash, election-prefix]
       #tls tls: {}
     election-grpc:
       entryPoints: [election]
       rule: HeaderRegexp(`Content-Type`, `^application/grpc`) # The longer rule takes precedence.
       service: election-grpc
       #tls tls: {}
+
+  #prefix middlewares:
+    #prefix election-slash:
+      #prefix redirectRegex: {regex: '^(https?://[^/]+/elections-ui)$', replacement: '${1}/'}
+    #prefix election-prefix:
+      #prefix stripPrefix: {prefixes: [/elections-ui]}
 
   services:
     election-http:

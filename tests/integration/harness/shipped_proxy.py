@@ -22,7 +22,7 @@ NGINX_TEMP_PATHS = "".join(f"    {name}_temp_path {name};\n" for name in ("clien
 def enable(text, option):
     """Runs the command that the file gives for this option. A file without one is unchanged."""
     marker = re.escape("m?tls" if option == "mtls" else option)
-    command = re.search(rf"^# +sed -i -E '(/# without {marker}.*)' \S+\s*$", text, re.M)
+    command = re.search(rf"^# +sed -i -E '(.*#{marker} .*)' \S+\s*$", text, re.M)
     if not command:
         return text
     return subprocess.run(["sed", "-E", command[1]], input=text.encode(), capture_output=True, check=True, timeout=60).stdout.decode()
@@ -51,7 +51,7 @@ def certificate_files(directory, pki):
 class ShippedProxy(Program):
     """Balances the agents that listen on `agent_ports`.
 
-    options: of "tls", "mtls" and "admin". pki: from certificates.make(), with the name localhost. admin_port: of every agent.
+    options: of "tls", "mtls", "admin" and "prefix". pki: from certificates.make(), with the name localhost. admin_port: of every agent.
     as_service: with a master process, which reload() needs, and in its own session, so that its clients cannot starve it of CPU time.
     Only nginx is on the test's clock, and only without this option.
     source: another directory with such files.
