@@ -19,12 +19,14 @@ export function signIn(token) {
 }
 
 async function ask(method, path, { body, accept = 'application/json', signal } = {}) {
-  const headers = { accept };
+  // Without the second header, a 401 response offers Basic authentication, and Firefox shows its own password dialog.
+  const headers = { accept, 'x-requested-with': 'status-page' };
   const token = signedIn();
   if (token) headers.authorization = `Bearer ${token}`;
   if (body) headers['content-type'] = 'application/json';
   const answer = await fetch(new URL(path, location.origin + location.pathname), {
-    method, headers, signal, body: body && JSON.stringify(body), cache: 'no-store', credentials: 'same-origin' });
+    method, headers, signal, body: body && JSON.stringify(body), cache: 'no-store', credentials: 'same-origin',
+  }).catch((error) => { throw error instanceof TypeError ? new TypeError('cannot reach the agent') : error; });
   if (!answer.ok) {
     const error = await answer.json().catch(() => null);
     throw new Refused(answer.status, error?.message ? error : { message: `HTTP status ${answer.status}` }, token);
@@ -45,6 +47,8 @@ export async function json(method, path, body, wait = 0) {
 export const reachable = (name) => name !== '.' && name !== '..';
 
 export const election = (kind, name) => json('GET', `elections/${part(kind)}/${part(name)}`);
+
+export const checkpoint = (kind, name) => json('GET', `elections/${part(kind)}/${part(name)}/checkpoint`);
 
 // A stream is silent for 15 s at most; after twice that, nobody is there.
 const SILENCE = 32000;

@@ -42,9 +42,15 @@ export function span(milliseconds) {
 
 export const seconds = (milliseconds) => span(Math.ceil(milliseconds / 1e3) * 1e3);
 
-const CLOCK = new Intl.DateTimeFormat(undefined, { hour: '2-digit', minute: '2-digit', second: '2-digit' });
-const DAY = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit' });
-export const clock = (time) => (Math.abs(Date.now() - time) > 20 * 3600e3 ? DAY : CLOCK).format(time);
+const format = (fields) => new Intl.DateTimeFormat(undefined, { hour: '2-digit', minute: '2-digit', timeZoneName: 'short', ...fields });
+const CLOCK = format({ second: '2-digit' });
+const DAY = format({ month: 'short', day: 'numeric' });
+const YEAR = format({ year: 'numeric', month: 'short', day: 'numeric' });
+
+export function clock(time) {
+  const distance = Math.abs(Date.now() - time);
+  return (distance > 300 * 86400e3 ? YEAR : distance > 20 * 3600e3 ? DAY : CLOCK).format(time);
+}
 
 // Spreads consecutive numbers from yellow to violet. Red and its neighbors are reserved for problems.
 export const nthHue = (n) => 55 + 220 * ((0.7 + n * 0.618034) % 1);

@@ -1,5 +1,6 @@
 // What is known of all elections, from the stream of changes and from what was read of single ones. No page in here.
-import { clock, pauseHost, seconds } from './dom.js';
+import { clock, leaderLabel, pauseHost, seconds } from './dom.js';
+import { matcher } from './search.js';
 import { isHeldOff, parseName, regroup } from './shards.js';
 
 const KEPT = 100; // changes of an election
@@ -10,6 +11,8 @@ const BEGINS = new Set(['elected', 'handed_over']);
 
 const BLOCKS = { hold_off: 'Hold-off', lock_delay: 'Lock delay', standby: 'Standby' };
 const ERRORS = { store_error: 'The store fails its campaigns; see the log of the agent', store_full: 'The store is full' };
+
+const FORGET = 'electctl/forget'; // holds the lease while it retires a job
 
 const WAITING = 12e3; // how long a report of waiting candidates counts: two readings of the metrics
 const FAILURES = 4; // as in the alert ElectionWorkKeepsFailing
@@ -42,6 +45,29 @@ export class Elections {
     return found;
   }
 
+  // The agent now uses another store.
+  clear() {
+    Object.assign(this, { all: new Map(), jobs: new Map(), groups: new Map(), parts: [], kinds: new Set() });
+  }
+
+  // After a disconnection, even an election that is still vacant may have had leaders.
+  expireHistories() {
+    for (const election of this.all.values()) election.hasHistory &&= !!election.leader;
+  }
+
+  // A job that is no longer listed has been retired.
+  setJobs(jobs) {
+    for (const key of this.jobs.keys()) {
+      if (!jobs.has(key) && this.all.has(key)) this.all.get(key).isRetired = true;
+    }
+    this.jobs = jobs;
+  }
+
+  // Whether there is no sign that the store was ever used. Required elections are listed even then.
+  isStoreEmpty() {
+    return !this.jobs.size && [...this.all.values()].every(({ leader, changes }) => !leader && !changes.length);
+  }
+
   // A stream begins: whom it doesn't name before `complete`, nobody leads.
   begin() {
     this.generation++;
@@ -54,7 +80,7 @@ export class Elections {
       this.ahead = time - Date.now();
       for (const election of this.all.values()) {
         if (election.seen !== this.generation && election.leader) {
-          Object.assign(election, { leader: '', token: '', since: 0, ends: 0, read: false, taken });
+          Object.assign(election, { leader: '', token: '', since: 0, ends: 0, read: false, hasHistory: false, taken });
         }
       }
       return null;
@@ -68,17 +94,19 @@ export class Elections {
     election.taken = taken;
     if (event.action === 'leads') {
       if (election.token !== event.token) {
-        Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: 0, ends: 0, read: false });
+        Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: 0, ends: 0, read: false, hasHistory: false });
       }
       return null;
     }
     if (event.action === 'vacant') {
+      if (election.leader) election.hasHistory = false;
       Object.assign(election, { leader: '', token: '', ends: 0, read: false, waitingUntil: Date.now() + WAITING });
       return null;
     }
     this.change(election, event);
     if (BEGINS.has(event.action)) {
       Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: time, ends: 0, blocked: '', waitingUntil: 0, overdueAt: 0 });
+      election.isRetired = event.leader === FORGET;
     } else if (ENDS.has(event.action) && election.token === event.token) {
       Object.assign(election, { leader: '', token: '', since: time, ends: 0, read: false });
     }
@@ -96,14 +124,15 @@ export class Elections {
 
   // GetElection's answer, while it is on its way. What the stream tells meanwhile may be newer, and is not told again.
   async read(answer) {
-    const { taken } = this;
+    const { taken, all } = this;
     const info = await answer;
+    if (all !== this.all) return info; // The election belongs to a former store.
     const election = this.at(info.kind, info.election);
     for (const event of info.events) this.change(election, event);
     if (election.taken > taken) return info;
     if (info.blocked === 'hold_off' && !info.leader && info.candidates.length) election.waitingUntil = Date.now() + WAITING;
     Object.assign(election, {
-      read: true, leader: info.leader, metadata: info.metadata, token: info.leader ? info.token : '', term: info.term || election.term,
+      read: true, hasHistory: true, leader: info.leader, metadata: info.metadata, token: info.leader ? info.token : '', term: info.term || election.term,
       overdueAt: info.term && this.now() - Date.parse(info.renewed_at) > info.term ? Date.parse(info.renewed_at) + info.term : 0,
       blocked: info.blocked, blockedUntil: Number(info.blocked_for) ? this.now() + Number(info.blocked_for) : 0,
       since: Date.parse(info.elected_at) || election.changes.at(-1)?.time || (!info.leader && election.since) || 0,
@@ -159,7 +188,7 @@ export class Elections {
 
   // A job has no leader between its runs, which is not a vacancy.
   idle(election) {
-    return this.jobs.has(election.key) && !election.leader && !election.blocked && !(election.waitingUntil > Date.now());
+    return (this.jobs.has(election.key) || !!election.isRetired) && !election.leader && !election.blocked && !(election.waitingUntil > Date.now());
   }
 
   active() {
@@ -209,9 +238,10 @@ export class Elections {
 
   // Those to show, in order.
   list({ search = '', kind = '', order = 'name' }) {
-    const words = search.toLowerCase().split(/\s+/).filter(Boolean);
-    const found = this.active().filter((e) => (!kind || e.kind === kind)
-      && words.every((word) => `${e.key} ${e.leader}`.toLowerCase().includes(word)));
+    const matches = matcher(search);
+    const details = (e) => [leaderLabel(e.leader), e.leader && e.metadata, this.block(e), this.warning(e),
+      ...(e.group?.members.map(({ name }) => name) ?? [])];
+    const found = this.active().filter((e) => (!kind || e.kind === kind) && matches(e, () => details(e)));
     const byName = (a, b) => (a.key < b.key ? -1 : 1);
     const last = (e) => e.changes.at(-1)?.time ?? 0;
     const orders = {

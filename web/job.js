@@ -37,13 +37,15 @@ function lastSuccess({ last_success: success }, now) {
   return time(success?.at) ? withNote(relative(time(success.at), now), where(success)) : quiet('Never');
 }
 
+const failureOf = (job) => [job.last_failure, job.last_attempt].find((attempt) => FAILURES[attempt?.result]);
+const reason = ({ result, error, status }) => (result === 'failed' ? error || `Failed with status ${status}`
+  : [FAILURES[result], error].filter(Boolean).join(': '));
+
 // The time is absolute, because it is used to search the host's log.
 function lastFailure(job) {
-  const failure = [job.last_failure, job.last_attempt].find((attempt) => FAILURES[attempt?.result]);
+  const failure = failureOf(job);
   if (!failure) return quiet('None recorded');
-  const reason = failure.result === 'failed' ? failure.error || `Failed with status ${failure.status}`
-    : [FAILURES[failure.result], failure.error].filter(Boolean).join(': ');
-  return withNote(h('span', { className: isTroubled(job) ? 'bad' : '' }, reason), `${clock(time(failure.at))}${where(failure)}`);
+  return withNote(h('span', { className: isTroubled(job) ? 'bad' : '' }, reason(failure)), `${clock(time(failure.at))}${where(failure)}`);
 }
 
 function lastAttempt({ last_attempt: attempt }) {
@@ -59,6 +61,12 @@ function results(job) {
   const streaks = letters.join('').match(/(.)\1*/g).map((streak) => `${streak.length} ${RESULTS[streak[0]]}`);
   return h('span', { className: 'results', role: 'img', 'aria-label': `Oldest first: ${streaks.join(', ')}` },
     ...letters.map((letter) => h('i', { className: `result ${letter}`, title: RESULTS[letter] })));
+}
+
+// The texts of a row that a search matches, apart from the name.
+export function jobTexts(job, now) {
+  const failure = failureOf(job);
+  return [state(job, now).textContent, job.schedule, job.last_success?.host, failure && reason(failure), failure?.host];
 }
 
 // The columns of the table, as [title, content].

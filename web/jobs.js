@@ -1,7 +1,9 @@
 // The table of jobs. Job records have no event stream, so they are polled.
 import { json } from './api.js';
 import { by, h, link, say } from './dom.js';
-import { jobColumns } from './job.js';
+import { jobColumns, jobTexts } from './job.js';
+import { patch } from './patch.js';
+import { bindFields, matcher } from './search.js';
 
 const PAGE = 20;
 const PAUSE = 1e3; // at least, between two listings
@@ -13,7 +15,7 @@ export class Jobs {
   constructor(elections, changed) {
     this.elections = elections;
     this.changed = changed;
-    by('job-search').addEventListener('input', () => { this.shown = PAGE; this.draw(); });
+    bindFields(['job-search'], () => { this.shown = PAGE; this.draw(); });
     by('more-jobs').addEventListener('click', () => { this.shown += 5 * PAGE; this.draw(); });
   }
 
@@ -41,7 +43,7 @@ export class Jobs {
         for (const job of page.jobs) found.set(`${job.kind}/${job.election}`, job);
         token = page.next_page_token;
       } while (token);
-      this.elections.jobs = found;
+      this.elections.setJobs(found);
     } catch (error) {
       failure = `Cannot list the jobs: ${error.message}`;
     }
@@ -56,26 +58,16 @@ export class Jobs {
   draw() {
     const { jobs } = this.elections;
     const now = this.elections.now();
-    const search = /** @type {HTMLInputElement} */ (by('job-search')).value.trim().toLowerCase();
-    const found = [...jobs].filter(([key]) => key.toLowerCase().includes(search))
+    const matches = matcher(/** @type {HTMLInputElement} */ (by('job-search')).value);
+    const found = [...jobs].filter(([, job]) => matches({ kind: job.kind, name: job.election }, () => jobTexts(job, now)))
       .sort(([a, x], [b, y]) => ORDER.indexOf(x.state) - ORDER.indexOf(y.state) || (a < b ? -1 : 1));
     const body = by('job-rows');
-    // Rows and unchanged cells are reused, so that a link keeps the focus and an error stays selected.
-    const rows = new Map([...body.children].map((/** @type {HTMLTableRowElement & {key: string}} */ row) => [row.key, row]));
-    const shown = found.slice(0, this.shown);
-    shown.forEach(([key, job], i) => {
-      const row = rows.get(key) || Object.assign(h('tr', {}, h('th', { scope: 'row' }, ...link(job.kind, job.election))), { key });
-      jobColumns(job, now).forEach(([title, content], column) => {
-        const cell = h('td', { 'data-label': title }, content);
-        const old = row.cells[column + 1];
-        if (!old) row.append(cell);
-        else if (!old.isEqualNode(cell)) old.replaceWith(cell);
-      });
-      if (body.children[i] !== row) body.insertBefore(row, body.children[i] || null);
-    });
-    while (body.children.length > shown.length) body.lastChild.remove();
+    patch(body, ...found.slice(0, this.shown).map(([key, job]) => h('tr', { 'data-key': key },
+      h('th', { scope: 'row' }, ...link(job.kind, job.election)),
+      ...jobColumns(job, now).map(([title, content]) => h('td', { 'data-label': title }, content)))));
     say(by('job-count'), found.length === jobs.size ? `${jobs.size}` : `${found.length} of ${jobs.size}`);
     by('job-table').hidden = !found.length;
+    by('no-jobs').hidden = found.length > 0 || !jobs.size;
     by('job-legend').hidden = !body.querySelector('.results');
     by('failed-legend').hidden = !body.querySelector('.result.f'); // a healthy page has no red
     by('more-jobs').hidden = found.length <= this.shown;

@@ -1,6 +1,8 @@
 // The table of elections. Only rows that can be seen are read from the agent and kept moving.
 import { electionPath, election as readElection, json, reachable } from './api.js';
 import { by, dot, h, leaderLabel, link, reignBar, say, seconds, span } from './dom.js';
+import { arrange, patch } from './patch.js';
+import { bindFields } from './search.js';
 import { GroupRow } from './shards.js';
 
 const PAGE = 100;
@@ -24,7 +26,7 @@ export class List {
         else this.visible.delete(entry.target.election);
       }
     }, { rootMargin: '100px' });
-    for (const id of ['search', 'kind', 'order']) by(id).addEventListener('input', () => { this.shown = PAGE; this.draw(); });
+    bindFields(['search', 'kind', 'order'], () => { this.shown = PAGE; this.draw(); });
     by('more').addEventListener('click', () => { this.shown += PAGE; this.draw(); });
   }
 
@@ -57,21 +59,19 @@ export class List {
       this.sight.unobserve(row);
       this.visible.delete(row.election);
       this.rows.delete(row.election.key);
-      row.remove();
     }
-    now.forEach((row, i) => {
+    for (const row of now) {
       if (row.view) row.view.draw();
       else this.name(row);
-      if (body.children[i] === row) return;
-      const isNew = !row.parentNode;
-      body.insertBefore(row, body.children[i] || null);
-      if (isNew) this.sight.observe(row);
-    });
+      if (!row.parentNode) this.sight.observe(row);
+    }
+    arrange(body, now);
     const total = this.elections.rows().length;
     say(by('count'), found.length === total ? `${total}` : `${found.length} of ${total}`);
     by('more').hidden = found.length <= this.shown;
     by('empty').hidden = found.length > 0;
-    by('try').hidden = total > 0 || this.elections.jobs.size > 0;
+    by('try').hidden = !this.elections.isStoreEmpty();
+    by('demo').hidden = by('require-hint').hidden = total > 0;
     say(by('empty'), total ? 'No elections match the filter.'
       : this.elections.jobs.size ? 'No elections other than the idle jobs.' : 'No elections yet.');
     by('table').hidden = found.length === 0;
@@ -87,18 +87,17 @@ export class List {
     const warning = this.elections.warning(row.election);
     if (row.leader === leader && row.metadata === metadata && row.block === block && row.warning === warning) return;
     Object.assign(row, { leader, metadata, block, warning });
-    row.cells[1].replaceChildren(dot(leader), h('span', {}, leaderLabel(leader)),
-      metadata && h('span', { className: 'metadata', title: metadata }, metadata), block && h('span', { className: 'blocked' }, block),
+    patch(row.cells[1], dot(leader), h('span', {}, leaderLabel(leader)),
+      metadata && h('span', { className: 'metadata', 'data-key': 'metadata', title: metadata }, metadata), block && h('span', { className: 'blocked' }, block),
       warning && h('span', { className: 'blocked bad' }, warning));
   }
 
   kinds() {
     const select = by('kind');
-    const known = [...this.elections.kinds].sort();
-    if (known.length + 1 === select.options.length) return;
+    const known = [...new Set([...this.elections.kinds, select.value])].filter(Boolean).sort();
     const chosen = select.value;
-    select.replaceChildren(h('option', { value: '' }, 'All kinds'), ...known.map((kind) => h('option', { value: kind }, kind)));
-    select.value = chosen;
+    patch(select, h('option', { value: '' }, 'All kinds'), ...known.map((kind) => h('option', { value: kind, 'data-key': kind }, kind)));
+    if (select.value !== chosen) select.value = chosen;
   }
 
   // Once a second, and after changes.
@@ -124,7 +123,7 @@ export class List {
         row.bar = version;
         const changes = this.elections.restless(election);
         const flaps = this.elections.restless(election, 5 * MINUTE) > FLAPPING && !this.elections.jobs.has(election.key);
-        row.cells[4].replaceChildren(reignBar(this.elections.reigns(election, from), from, now, changes),
+        patch(row.cells[4], reignBar(this.elections.reigns(election, from), from, now, changes),
           flaps ? h('em', { title: 'The leader changes often' }, `${changes} changes`) : '');
       }
     }
@@ -132,10 +131,10 @@ export class List {
 
   // Asks for the rows in sight: once for all there is, then for what is left of the term. A vacant election is
   // read again, because a block begins and ends without an event.
-  // A shard is read only once, for its history.
+  // A shard is read only for its history, and again if changes were missed.
   async refresh() {
     const now = this.elections.now();
-    const unread = ({ shards, members }) => shards.filter((shard) => !shard.hasHistory && (shard.leader || !members.length));
+    const unread = ({ shards, members }) => shards.filter((shard) => !shard.hasHistory && (shard.leader || shard.changes.length || !members.length));
     const paused = this.elections.longestPaused(); // The summary shows its age, even if its row is out of sight.
     for (const election of [...(paused && !paused.read ? [paused] : []), ...[...this.visible].flatMap((e) => (e.shards ? unread(e) : e))]) {
       if (this.asking >= AT_ONCE) return;
@@ -157,7 +156,6 @@ export class List {
     try {
       if (!election.read || !election.leader || election.group) {
         await this.elections.read(readElection(election.kind, election.name));
-        election.hasHistory = true;
         return;
       }
       const answer = await json('GET', electionPath(election.kind, election.name));

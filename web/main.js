@@ -1,15 +1,18 @@
-import { election as readElection, events, json, metrics, signedIn, signIn } from './api.js';
+import { election as readElection, json, metrics, signedIn } from './api.js';
 import { by, clock, h, pauseHost, say, span } from './dom.js';
 import { Elections } from './elections.js';
 import { isTroubled } from './job.js';
 import { Jobs } from './jobs.js';
 import { List } from './list.js';
 import { One } from './one.js';
+import { patch } from './patch.js';
 import { groupKey, isHeldOff, keepGroup, readHoldOffs } from './shards.js';
+import { accepted, refused } from './signin.js';
+import { Stream } from './stream.js';
 
 const elections = new Elections();
 const list = new List(elections);
-const one = new One(elections, refused);
+const one = new One(elections);
 const jobs = new Jobs(elections, () => { if (live) draw(); });
 
 // --- connection state ---
@@ -19,7 +22,7 @@ let live = false;
 let failure = null; // why the event stream ended
 let standby = false;
 let isMonitor = false;
-let stream = new AbortController();
+let storeId = '';
 
 const FAILURES = { UNAVAILABLE: 'Store unavailable', UNAUTHENTICATED: 'Not signed in', PERMISSION_DENIED: 'Permission denied' };
 
@@ -40,28 +43,6 @@ function touch() {
   by('elections').hidden = !live && !elections.all.size;
 }
 
-// --- signing in, where the agent asks for it ---
-
-function refused(error) {
-  if (error.status !== 401 && error.status !== 403) return;
-  by('key').hidden = false;
-  if (error.status !== 401 || error.token !== signedIn() || by('sign-in').open) return;
-  if (error.token) say(by('sign-in-why'), 'The agent rejected this token. Enter another one.');
-  by('sign-in').showModal();
-}
-
-by('key').hidden = by('sign-out').hidden = !signedIn();
-if (signedIn()) say(by('key'), 'Change token');
-by('key').addEventListener('click', () => by('sign-in').showModal());
-by('sign-in').addEventListener('close', () => {
-  const choice = by('sign-in').returnValue;
-  if (choice === 'ok' || choice === 'out') {
-    signIn(choice === 'ok' ? by('token').value.trim() : '');
-    location.reload(); // another token may see other elections
-  }
-  by('token').value = '';
-});
-
 // --- the stream of changes ---
 
 let drawing = 0;
@@ -75,40 +56,34 @@ function draw() {
   }
 }
 
-const pause = (milliseconds) => new Promise((resolve) => { setTimeout(resolve, milliseconds); });
-
-async function follow() {
-  for (let wait = 500; ; wait = Math.min(wait * 2, 10e3)) {
-    try {
-      elections.begin();
-      stream = new AbortController();
-      for await (const event of events('elections/*/events?include_vacant=true', () => { if (live) updated = Date.now(); }, stream)) {
-        const changed = elections.take(event);
-        if (event.action === 'complete') {
-          live = true;
-          failure = null;
-          updated = Date.now();
-          wait = 500;
-          touch();
-          look();
-        }
-        if (live) draw();
-        if (changed && !document.hidden) jobs.refresh(); // a job may have started or ended
-        if (changed && changed.kind === one.kind && changed.name === one.name) one.refresh();
-      }
-      failure = new Error('the agent closed the event stream');
-    } catch (error) {
-      failure = error;
-      refused(error);
-    }
-    live = false;
+function take(event) {
+  const changed = elections.take(event);
+  if (event.action === 'complete') updated = Date.now();
+  if (event.action === 'complete' && !live) {
+    live = true;
+    failure = null;
+    elections.expireHistories();
+    accepted();
     touch();
-    one.clear('Leader unknown.');
-    figures({ time: Date.now(), found: new Map() });
     look();
-    await pause(wait * (0.75 + Math.random() / 2));
   }
+  if (live) draw();
+  if (changed && !document.hidden) jobs.refresh(); // a job may have started or ended
+  if (changed && changed.kind === one.kind && changed.name === one.name) one.refresh();
 }
+
+function interrupt(error) {
+  live = false;
+  failure = error;
+  touch();
+  if (!error) return;
+  refused(error);
+  one.disconnect();
+  figures({ time: Date.now(), found: new Map() });
+  look();
+}
+
+const stream = new Stream({ begin: () => elections.begin(), take, interrupt, alive: () => { if (live) updated = Date.now(); } });
 
 // --- the agent and its store ---
 
@@ -118,7 +93,7 @@ const sum = (samples = [], wanted = {}) => samples.reduce((total, { labels, valu
 const short = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 3, notation: 'compact' });
 
 function figure(name, value, title = '', isProblem = false) {
-  return h('div', { title, className: isProblem ? 'problem' : '' }, h('dt', {}, name), h('dd', {}, value));
+  return h('div', { title, 'data-key': name, className: isProblem ? 'problem' : '' }, h('dt', {}, name), h('dd', {}, value));
 }
 
 let load = []; // figures from the metrics
@@ -132,7 +107,7 @@ function summary() {
   const failing = active.filter((e) => elections.keepsFailing(e));
   const paused = elections.paused(active);
   const pausedSince = elections.longestPaused()?.since;
-  by('figures').replaceChildren(
+  patch(by('figures'),
     figure('With leader', live ? short.format(active.filter((e) => e.leader && !pauseHost(e.leader) && !elections.isOverdue(e)).length) : 'Unknown'),
     ...(live && paused.length ? [figure('Paused', short.format(paused.length), 'Elections, shards and jobs that electctl pause holds'),
       figure('Paused for', pausedSince ? span(Math.max(1e3, elections.now() - pausedSince)) : 'Unknown', 'The longest current pause')] : []),
@@ -184,11 +159,11 @@ function figures(now) {
     document.title = build.agent === 'election-agent' ? 'Election Agent' : `${build.agent} · Election Agent`;
   }
   by('store').hidden = states.length === 0 && !by('store-id').textContent;
-  by('nodes').replaceChildren(...states.filter(({ value }) => value).map(({ labels: { node, state } }) => {
+  patch(by('nodes'), ...states.filter(({ value }) => value).map(({ labels: { node, state } }) => {
     const operations = `${of}store_operation_duration_seconds`;
     const count = rate(`${operations}_count`, { node });
-    const took = count ? (1e3 * rate(`${operations}_sum`, { node })) / count : null;
-    return h('li', { className: state }, h('b', {}, node), ` ${state}`, took === null ? '' : h('span', { className: 'quiet' }, ` ${took.toPrecision(2)} ms`));
+    const took = count && state !== 'down' ? (1e3 * rate(`${operations}_sum`, { node })) / count : null;
+    return h('li', { className: state, 'data-key': node }, h('b', {}, node), ` ${state}`, took === null ? '' : h('span', { className: 'quiet' }, ` ${took.toPrecision(2)} ms`));
   }));
 }
 
@@ -214,12 +189,19 @@ async function look() {
 
 // Detects a hung agent sooner than the stream's timeout does.
 async function checkStatus() {
-  const checked = stream;
+  const checked = stream.controller;
   try {
     const status = await json('GET', 'status');
     standby = status.state === 'standby';
     say(by('store-id'), status.store_id ? `ID ${status.store_id}` : '');
     if (status.store_id) by('store').hidden = false;
+    if (status.store_id && storeId && status.store_id !== storeId) {
+      elections.clear();
+      list.draw();
+      interrupt(null);
+      stream.restart();
+    }
+    storeId = status.store_id || storeId;
   } catch (error) {
     if (error.name === 'TimeoutError') checked.abort(new Error('the agent is not responding'));
   }
@@ -239,4 +221,4 @@ const authorization = signedIn() ? ' -H "Authorization: Bearer $TOKEN"' : '';
 say(by('command'), `curl -N ${new URL('election/demo/hold', location.href)}${authorization} -d '{"candidate":"shell-'$$'","term":5000}'`);
 
 one.follow();
-follow();
+stream.follow();

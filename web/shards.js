@@ -2,6 +2,7 @@
 // Names and owners follow src/core/shards. The Elections object owns the groups.
 import { json } from './api.js';
 import { clock, dot, h, link, nthHue, pauseHost, say } from './dom.js';
+import { patch } from './patch.js';
 
 const MAX = 256; // shards, and slots
 const KEPT = 3600e3; // how long a group stays listed after its last member
@@ -14,7 +15,7 @@ const NAME = /^([^/]+)\.(?:member-(0|[1-9]\d{0,2})|(0|[1-9]\d{0,2})-of-([1-9]\d{
 /**
  * @typedef {{group: string, slot?: number, shard?: number, count?: number}} Part
  * @typedef {{key: string, kind: string, name: string, leader: string, metadata?: string, part?: Part, group?: Group,
- *   token?: string, heldOffToken?: string, unlisted?: boolean, since: number, changes: {time: number, action: string}[]}} Election
+ *   token?: string, heldOffToken?: string, unlisted?: boolean, since: number, changes: {time: number, action: string, leader: string}[]}} Election
  * @typedef {{name: string, slot: number}} Member
  * @typedef {{key: string, kind: string, name: string, members: Member[], shards: Election[], keptUntil: number, failures?: number,
  *   failedAt?: number, hasVacancy?: boolean}} Group
@@ -111,7 +112,9 @@ function keepsFailing({ changes }, now) {
   return times.length > FAILURES && times.every((time, i) => !i || time - times[i - 1] < FAILURE_GAP);
 }
 
-const STATES = [['', 'unknown'], ['steady', 'no change'], ['moved', 'shards moved'], ['gap', 'a shard had no owner']];
+const STATES = [['', 'unknown'], ['steady', 'no change'], ['moved', 'shards moved'], ['paused', 'a shard was paused'],
+  ['gap', 'a shard had no owner']];
+const [STEADY, MOVED, PAUSED, VACANT] = [1, 2, 3, 4]; // indexes in STATES
 
 /**
  * Divides the time into slices, and returns the worst index in STATES for each.
@@ -125,14 +128,16 @@ function slices(shards, from, now) {
   };
   for (const shard of shards) {
     const { changes, leader, since } = shard;
-    mark(changes[0]?.time || since || now, now, 1);
-    if (!leader) mark(since || now, now, 3);
-    if (isHeldOff(shard)) mark(now, now, 3);
+    mark(changes[0]?.time || since || now, now, STEADY);
+    if (!leader) mark(since || now, now, VACANT);
+    if (pauseHost(leader)) mark(since || now, now, PAUSED);
+    if (isHeldOff(shard)) mark(now, now, VACANT);
     changes.forEach((change, i) => {
       const next = changes[i + 1]?.time ?? (leader ? change.time : now);
       // The owner of an expired lease has stopped some time before.
-      if (change.action === 'expired' || (isEnd(change) && next - change.time > GAP)) mark(change.time, next, 3);
-      else mark(change.time, change.time, 2);
+      if (change.action === 'expired' || (isEnd(change) && next - change.time > GAP)) mark(change.time, next, VACANT);
+      else if (!isEnd(change) && pauseHost(change.leader)) mark(change.time, next, PAUSED);
+      else mark(change.time, change.time, MOVED);
     });
   }
   return found;
@@ -182,8 +187,8 @@ export class GroupRow {
     this.row.classList.toggle('vacant', vacant > 0 || !members.length);
     say(this.summary, `${plural(shards.length, 'shard')}, ${members.length ? plural(members.length, 'member') : 'no members'}${vacant ? `, ${vacant} without owner` : ''}${pause}`);
     this.drawGrid(shards, owners);
-    const entry = (mark, name, count) => h('li', {}, mark, `${name} `, h('span', { className: 'quiet' }, `${count}`));
-    this.legend.replaceChildren(
+    const entry = (mark, name, count) => h('li', { 'data-key': name }, mark, `${name} `, h('span', { className: 'quiet' }, `${count}`));
+    patch(this.legend,
       ...members.map((member) => entry(paint(dot(member.name), member), member.name, owners.filter((owner) => owner === member).length)),
       ...(paused.length ? [entry(h('i', { className: 'dot other' }), 'Paused', paused.length)] : []),
       ...(others ? [entry(h('i', { className: 'dot other' }), 'Not a member', others)] : []),

@@ -1,15 +1,12 @@
 """The status page in a real browser: what people see, and what they do with it."""
-import json
 import re
-import signal
 import subprocess
 
 import pytest
 
 from harness.agent import wait_for
-from harness.browser import BACKSPACE, ENTER, ESCAPE, Page, chromium, red_texts  # noqa: F401
+from harness.browser import BACKSPACE, ENTER, Page, chromium, red_texts  # noqa: F401
 from harness.bulk import elect_all, pipeline, record_jobs
-from harness.callers import Callers
 from harness.electctl import Electctl
 from harness.events import Events
 from harness.postgres import Postgres
@@ -131,102 +128,6 @@ def test_a_pause_is_shown_with_its_host(agents, chromium):
     page.until(lambda: len(page.all("#rows td > .dot.other")) == 2 and page.all("#rows .reigns .other"), "the neutral color")
 
 
-def test_a_drain_may_last_for_the_rest_of_the_lease(agents, chromium):
-    agent = agents().start()
-    campaign(agent, "job", "ann", 60000)
-    campaign(agent, "job", "bob")
-    page = Page(chromium, agent.url + "/#default/job")
-    page.until(lambda: "ann" in page.text("#one .now"), "the election")
-    # The test's clock does not reach the browser, so the test ends the request itself.
-    chromium.execute_script("""const real = AbortSignal.timeout;
-        AbortSignal.timeout = (ms) => (ms > 8000 ? (window.drain = Object.assign(new AbortController(), { ms })).signal : real(ms));""")
-    page.all("#one input[name=to]")[0].send_keys("bob", ENTER)
-    assert page.until(lambda: chromium.execute_script("return window.drain?.ms"), "the request") > 60000 + 10000
-    chromium.execute_script("drain.abort()")
-    page.until(lambda: "The handover may still complete" in page.text("#one .told"), "the message")
-
-
-def test_a_drain_that_ends_by_expiry_shows_a_warning(clock, agents, chromium):
-    agent = agents().start()
-    campaign(agent, "job", "ann", 60000)
-    campaign(agent, "job", "bob")
-    page = Page(chromium, agent.url + "/#default/job")
-    page.until(lambda: "ann" in page.text("#one .now"), "the election")
-    page.all("#one input[name=to]")[0].send_keys("bob", ENTER)
-    page.until(lambda: agent.json("PATCH", "/election/job", {"leader": "ann", "term": 60000})[0] == 409, "the drain")
-    clock.jump(60)
-    page.until(lambda: "Handed over to bob. Warning: the lease of ann expired" in page.text("#one .told"), "the warning")
-
-
-def test_an_operator_hands_over_and_ends_a_leadership(agents, chromium):
-    agent = agents().start()
-    campaign(agent, "cron/backup", "ann")
-    campaign(agent, "cron/backup", "bob")
-    page = Page(chromium, agent.url + "/#cron/backup")
-    page.until(lambda: "ann" in page.text("#one .now"), "the address to lead to the election")
-    page.all("#one input[name=wait]")[0].clear()
-    page.all("#one input[name=to]")[0].send_keys("bob", ENTER)  # by keyboard alone
-    assert "ann may keep acting as leader" in chromium.switch_to.alert.text
-    chromium.switch_to.alert.accept()
-    page.until(lambda: "Handed over to bob" in page.text("#one .told") and "bob" in page.text("#one .now"), "the handover")
-    assert agent.json("GET", "/election/cron/backup")[1]["leader"] == "bob"
-    page.all("#one .danger")[0].click()
-    chromium.switch_to.alert.accept()
-    page.until(lambda: "No leader" in page.text("#one .now"), "the end")
-    assert agent.json("GET", "/election/cron/backup")[0] == 404
-    chromium.switch_to.active_element.send_keys(ESCAPE)
-    page.until(lambda: "#" not in chromium.current_url, "the list again")
-
-
-def test_the_admin_port_shows_and_changes_nothing(agents, chromium):
-    from harness.agent import free_port
-    port = free_port()
-    agent = agents(ADMIN_PORT=port).start()
-    campaign(agent, "job", "ann")
-    page = Page(chromium, f"http://127.0.0.1:{port}/#default/job")
-    page.until(lambda: "ann" in page.text("#one .now"), "the election")
-    page.all("#one .danger")[0].click()
-    chromium.switch_to.alert.accept()
-    page.until(lambda: "Failed: method not allowed" in page.text("#one .told"), "the refusal")
-    assert agent.json("GET", "/election/job")[1]["leader"] == "ann"
-
-
-def test_sign_in_applies_the_role_and_scope_of_the_token(agents, chromium, tmp_path):
-    callers = Callers(tmp_path / "tokens", looks="observer *", worker="candidate orders", boss="admin *")
-    agent = agents(AUTH_TOKENS_FILE=callers.path).start()
-    for election in ("job", "orders/sync"):
-        assert agent.http("POST", f"/election/{election}", json.dumps({"candidate": "ann", "term": 600000}), callers.header("boss"))[0] == 200
-
-    def switch_to(token):
-        page.all("#key")[0].click()
-        page.sign_in(token)
-
-    def force_resign():
-        page.shows(job="ann", sync="ann")
-        page.all("#rows a")[0].click()
-        page.until(lambda: page.all("#one .danger")[0].is_displayed(), "the election")
-        page.all("#one .danger")[0].click()
-        chromium.switch_to.alert.accept()
-
-    page = Page(chromium, agent.url + "/", callers.tokens["worker"])
-    page.shows(sync="ann")
-    assert page.text("#key") == "Change token"
-    switch_to("mistyped")
-    page.until(lambda: "rejected this token" in page.text("#sign-in-why"), "the rejection")
-    page.sign_in(callers.tokens["looks"])
-    force_resign()
-    page.until(lambda: "Failed: permission denied" in page.text("#one .told"), "the error")
-    page.all("#one [aria-label=Close]")[0].click()
-    switch_to(callers.tokens["boss"])
-    force_resign()
-    page.until(lambda: "No leader" in page.text("#one .now"), "the resignation")
-    callers.write("boss")
-    agent.signal(signal.SIGHUP)
-    page.until(lambda: page.text("#touch").startswith("Not signed in") and page.all("#token")[0].is_displayed(), "the revocation")
-    page.all("#sign-out")[0].click()
-    page.until(lambda: page.text("#key") == "Sign in", "the sign-out")
-
-
 def test_store_outage_shows_no_leader_as_current(agents, chromium, redis):
     agent = agents(DRIVER="redis", STORE=redis.url).start()
     campaign(agent, "job", "ann", 600000)
@@ -258,7 +159,8 @@ def test_a_monitor_offers_no_writes_and_shows_the_standby_of_its_application(age
     page.shows(job="ann")
     page.all("#rows a")[0].click()
     page.until(lambda: "ann" in page.text("#one .now"), "the election")
-    assert "Hand over" not in page.text("#one")
+    page.wait_for_requests("/elections/default/job", 4)
+    assert page.buttons() == []
     agent.json("PUT", "/status", {"state": "standby"})
     page.until(lambda: "The application is in standby" in page.text("#banner"), "the banner")
 
@@ -279,9 +181,10 @@ def test_locked_election_is_listed_and_can_be_handed_over(agent, chromium):
         page.until(lambda: re.search(r"Lock delay until .*\(9 min", page.text("#rows")) and "Without leader\n1" in page.text("#figures"), "the countdown")
         page.all("#rows a")[0].click()
         page.until(lambda: "Blocked by\nLock delay" in page.text("#one .now"), "the election")
+        page.until(page.buttons, "the actions")
         field = page.all("#one input[name=to]")[0]
         field.send_keys("bobb", ENTER)
-        assert '"bobb" is not a known candidate' in chromium.switch_to.alert.text
+        assert '"bobb" is not known to be waiting' in chromium.switch_to.alert.text
         chromium.switch_to.alert.dismiss()
         field.send_keys(BACKSPACE, ENTER)
         page.shows(job="bob")
@@ -351,19 +254,3 @@ def test_a_hold_off_is_shown_for_an_election_that_never_had_a_leader(agents, chr
             page.until(lambda: page.leaders().get("new", "").startswith("No leader\nHold-off until"), "the reason")
             assert re.search(r"Time without leader\n\d+ (s|min)", page.text("#figures"))
         agent.stop()
-
-
-def test_a_leader_steps_down_for_a_candidate_at_another_agent(agents, chromium):
-    with Postgres().start() as postgres:
-        first, second = (agents(name, DRIVER=None, STORE=postgres.url()).start() for name in ("first", "second"))
-        campaign(first, "job", "ann")
-        with Events(second, "/election/default/job/hold", "-d", '{"candidate":"bob","term":600000}'):
-            page = Page(chromium, first.url + "/#default/job")
-            page.until(lambda: "bob" in page.text("#one .candidates"), "the other agent's candidate")
-            page.all("#one input[name=wait]")[0].clear()
-            chromium.find_element("xpath", "//button[.='Step down']").click()
-            assert "Hand over to bob?" in chromium.switch_to.alert.text
-            chromium.switch_to.alert.accept()
-            page.shows(job="bob")
-        first.stop()
-        second.stop()

@@ -1,5 +1,6 @@
 """The status page in Chromium. Selenium is imported on first use, because only `make test-all` installs it."""
 import os
+import re
 import shutil
 
 import pytest
@@ -9,6 +10,8 @@ from harness.agent import wait_for
 BACKSPACE, ENTER, ESCAPE = "\ue003", "\ue007", "\ue00c"  # key codes of the WebDriver standard
 QUIET = ("--headless=new", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
          "--disable-sync")
+# The responses to the dialog's check of its permissions, and to its request for a checkpoint that does not exist.
+EXPECTED_ERROR = re.compile(r"/election/\S+ - .* status of 400 |/checkpoint - .* status of 404 ")
 
 
 @pytest.fixture(scope="module")
@@ -74,6 +77,31 @@ class Page:
     def text(self, css):
         return self.all(css)[0].text
 
+    def buttons(self):
+        """The labels of the actions that the dialog offers."""
+        return [button.text for button in self.all("#one .actions button") if button.is_displayed()]
+
+    def press(self, label):
+        self.until(lambda: label in self.buttons(), f"the button {label!r}")
+        self.driver.find_element("xpath", f"//button[.='{label}']").click()
+
+    def confirm(self):
+        """Accepts the browser's question, and returns its text."""
+        alert = self.driver.switch_to.alert
+        text = alert.text
+        alert.accept()
+        return text
+
+    def reports(self, text):
+        self.until(lambda: text in self.text("#one .told"), f"the result {text!r}")
+        return self.text("#one .told")
+
+    def wait_for_requests(self, path, count):
+        """Waits until the page has completed `count` more requests whose URL contains `path`."""
+        self.driver.execute_script("performance.clearResourceTimings()")
+        script = "return performance.getEntriesByType('resource').filter(({ name }) => name.includes(arguments[0])).length"
+        self.until(lambda: self.driver.execute_script(script, path) >= count, f"{count} requests for {path}")
+
     def leaders(self):
         """election -> leader, as the table says."""
         return dict(self.driver.execute_script(
@@ -84,4 +112,4 @@ class Page:
 
     def words(self):
         """Of the browser's console: errors, and what the page's own policy has refused."""
-        return [line["message"] for line in self.driver.get_log("browser") if "ERR_" not in line["message"]]
+        return [line["message"] for line in self.driver.get_log("browser") if "ERR_" not in line["message"] and not EXPECTED_ERROR.search(line["message"])]
