@@ -2,8 +2,9 @@
 import pytest
 
 from harness.agent import free_port, wait_for
-from harness.browser import ENTER, ESCAPE, Page, chromium  # noqa: F401
+from harness.browser import BACKSPACE, ENTER, ESCAPE, Page, chromium  # noqa: F401
 from harness.callers import Callers
+from harness.events import Events
 from harness.page_site import TERM_MS, campaign, leader, stop_when_drained, store, waiting  # noqa: F401
 
 pytestmark = [pytest.mark.thorough, pytest.mark.xdist_group("page")]
@@ -147,15 +148,27 @@ def test_a_result_stays_with_its_election(store, chromium):  # noqa: F811
 @pytest.mark.parametrize("name, warns", [("ann", True), ("ann/done", False)])
 def test_a_drain_that_ends_by_expiry_warns_as_electctl_does(clock, store, chromium, action, name, warns):  # noqa: F811
     agent = store()
-    campaign(agent, "job", name, 20000)
+    campaign(agent, "job", name, 60000)
     page = open_job(chromium, agent)
     page.all("#one [name=to]")[0].send_keys("bob")
     page.press(action)
     page.confirm()
-    wait_for(lambda: agent.json("PATCH", "/election/job", {"leader": name, "term": 20000})[0] == 409, "the drain")
+    wait_for(lambda: agent.json("PATCH", "/election/job", {"leader": name, "term": 60000})[0] == 409, "the drain")
+    clock.advance(20)
     clock.wait_for(lambda: leader(agent) != name, "the lease to expire")
     result = page.reports("Handed over to bob." if action == "Hand over" else "has stepped down.")
     assert ("the lease of ann expired before it stopped, so its work may still be running" in result) == warns == ("Warning" in result)
+
+
+def test_a_hold_stream_that_ignores_its_drain_causes_a_warning(agents, redis, chromium):  # noqa: F811
+    agent = agents(DRIVER="redis", STORE=redis.url).start()
+    with Events(agent, "/election/default/job/hold?candidate=ann&term=6000", "-X", "POST"):
+        wait_for(lambda: leader(agent) == "ann", "the leader")
+        page = open_job(chromium, agent)
+        page.all("#one [name=wait]")[0].send_keys(BACKSPACE)  # leaves 1 s
+        page.press("Step down")
+        page.confirm()
+        page.reports("ann has stepped down. Warning: the lease of ann expired")
 
 
 def test_a_warning_is_shown_after_its_dialog_has_closed(store, chromium):  # noqa: F811
@@ -231,7 +244,7 @@ def test_actions_are_offered_only_where_they_are_allowed(store, chromium, tmp_pa
     lease = agent.http("POST", "/election/job", {"candidate": "ann", "term": TERM_MS}, callers.header("root"))[2]
     page = Page(chromium, f"http://127.0.0.1:{admin_port if on_admin_port else agent.http_port}/", callers.tokens["user"])
     chromium.execute_script("location.hash = '#default/job'")
-    page.wait_for_requests("/elections/default/job/checkpoint", 4)
+    page.wait_for_requests("/elections/default/job", 6)
     page.until(lambda: page.buttons() == offered, f"the buttons {offered}")
     assert page.text("#one [data-key='Fencing token'] dd") in lease
     assert sum("permission denied" in event.get("why", "") for event in agent.events()) <= 2  # The page does not repeat its check.

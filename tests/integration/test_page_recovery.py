@@ -38,7 +38,7 @@ def test_the_history_of_a_group_shows_a_vacancy_during_a_disconnection(store, ch
 
 @pytest.mark.parametrize("store", ["postgres"], indirect=True)
 def test_the_history_of_a_group_shows_a_store_outage(store, chromium):  # noqa: F811
-    agent = store(STORE_HOLDOFF="1s")
+    agent = store()
     page = open_group(chromium, agent)
     agent.json("DELETE", "/election/orders.0-of-1", {"leader": "ann.x1"})
     campaign(agent, "orders.0-of-1", "ann.x2", 3000)
@@ -48,8 +48,7 @@ def test_the_history_of_a_group_shows_a_store_outage(store, chromium):  # noqa: 
     assert "ms" not in page.text("#nodes")
     chromium.execute_script("window.realFetch = fetch; window.fetch = () => Promise.reject(new TypeError())")
     store.postgres.start()
-    wait_for(lambda: campaign(agent, "orders.0-of-1", "ann.x3", 3000).get("elected"), "a new owner")
-    agent.json("PATCH", "/election/orders.0-of-1", {"leader": "ann.x3", "term": TERM_MS})
+    wait_for(lambda: campaign(agent, "orders.0-of-1", "ann.x3").get("elected"), "a new owner")
     chromium.execute_script("window.fetch = realFetch")
     page.until(lambda: page.text("#touch") == "Live" and page.all(".slices .gap") and not page.all(".group.vacant"), "the vacancy")
 
