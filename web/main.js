@@ -167,9 +167,18 @@ function figures(now) {
   }));
 }
 
-function checkGroups() {
-  const groups = [...elections.groups.values()].filter((group) => group.hasVacancy || list.visible.has(group) || group.shards.some(isHeldOff));
-  if (groups.length) Promise.allSettled(groups.map(readHoldOffs)).then(draw);
+let isCheckingGroups = false;
+
+// One group at a time, so that many groups do not use up the caller's rate limit at once.
+async function checkGroups() {
+  if (isCheckingGroups) return;
+  isCheckingGroups = true;
+  for (const group of [...elections.groups.values()]) {
+    if (group.hasVacancy || list.visible.has(group) || group.shards.some(isHeldOff)) {
+      await readHoldOffs(group).then(draw, () => pause(1e3));
+    }
+  }
+  isCheckingGroups = false;
 }
 
 async function look() {
