@@ -41,4 +41,4 @@ def test_the_tarball_knows_its_commit_without_git(tmp_path):
 def test_the_settings_of_the_package_are_understood(tmp_path):
     agent = Agent(tmp_path, CONFIG_FILE=DEBIAN / "election-agent.yaml", EMBEDDED_PATH=":memory:")
     shown = subprocess.run([BUILD / "election-agent", "--print-config"], env=agent.environment(), check=True, capture_output=True, text=True).stdout
-    assert "port: 50051" in shown and "port: 8080" in shown and "127.0.0.1" in shown
+    assert "port: 50051" in shown and "port: 8080" in shown and "bind: localhost" in shown
