@@ -175,7 +175,7 @@ async function checkGroups() {
   isCheckingGroups = true;
   for (const group of [...elections.groups.values()]) {
     if (group.hasVacancy || list.visible.has(group) || group.shards.some(isHeldOff)) {
-      await readHoldOffs(group).then(draw, () => pause(1e3));
+      await readHoldOffs(group).then(draw, () => new Promise((resolve) => { setTimeout(resolve, 1e3); }));
     }
   }
   isCheckingGroups = false;
