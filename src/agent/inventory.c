@@ -223,8 +223,7 @@ static void request_page(struct loop *loop, struct loop_timer *timer)
     arena_reset(&self->arena);
     self->request = (struct election_request){
         .op = self->op,
-        .kind = self->op == OP_LIST ? str_of(count_at(&self->pending_counts, self->kind)->kind)
-                                    : STR(KIND_DEFAULT),
+        .kind = self->op == OP_LIST ? str_of(count_at(&self->pending_counts, self->kind)->kind) : STR(""),
         .after = str_of(self->after),
         .page_size = PAGE_SIZE,
         .start = loop_now(loop),

@@ -19,6 +19,7 @@ static const struct route {
     [OP_SET_OPTIONS] = {"PUT", "elections", "/options"},
     [OP_SET_CHECKPOINT] = {"PUT", "elections", "/checkpoint"},
     [OP_GET_CHECKPOINT] = {"GET", "elections", "/checkpoint"},
+    [OP_DELETE_CHECKPOINT] = {"DELETE", "elections", "/checkpoint"},
 };
 
 void agent_request_path(struct buf *path, const char *root, struct str kind, struct str election)
@@ -85,10 +86,25 @@ static void add_body(struct buf *json, const struct election_request *request,
     buf_add_str(json, STR("}"));
 }
 
+static void add_checkpoints_path(struct buf *path, const struct election_request *request)
+{
+    buf_format(path, "/checkpoints?page_size=%" PRIu32 "&complete=%s&kind=", request->page_size,
+               request->is_complete ? "true" : "false");
+    buf_add_url_component(path, request->kind);
+    buf_add_str(path, STR("&prefix="));
+    buf_add_url_component(path, request->prefix);
+    buf_add_str(path, STR("&page_token="));
+    buf_add_url_component(path, request->after);
+}
+
 const char *agent_request_encode(const struct election_request *request,
                                  const struct agent_request_fields *fields, struct buf *path,
                                  struct buf *json)
 {
+    if (request->op == OP_LIST_CHECKPOINTS) {
+        add_checkpoints_path(path, request);
+        return "GET";
+    }
     const struct route *route = &routes[request->op];
     assert(route->method != NULL);
     agent_request_path(path, route->root, request->kind, request->election);

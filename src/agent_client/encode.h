@@ -37,7 +37,8 @@ static inline uint64_t agent_new_campaign_id(struct rng *rng)
 void agent_request_path(struct buf *path, const char *root, struct str kind, struct str election);
 
 /*
- * Appends the path and the JSON body, if any, and returns the HTTP method. List operations are not supported.
+ * Appends the path and the JSON body, if any, and returns the HTTP method. OP_LIST and OP_KINDS are not
+ * supported. For OP_LIST_CHECKPOINTS, `after` is the page token.
  */
 const char *agent_request_encode(const struct election_request *request,
                                  const struct agent_request_fields *fields, struct buf *path,

@@ -4,6 +4,12 @@ struct election_name checkpoint_page_begin(struct election_request *request)
 {
     struct election_name after = {.election = request->after};
     (void)str_split(&after.election, '/', &after.kind);
+    if (request->kind.n > 0) {
+        /* The page begins after the returned name, and the prefix itself can be a name. */
+        const struct election_name before = {
+            request->kind, str_from(request->prefix.p, request->prefix.n > 0 ? request->prefix.n - 1 : 0)};
+        after = election_name_cmp(after, before) < 0 ? before : after;
+    }
     request->list = (struct election_list){
         .leaders = arena_alloc(request->arena, request->page_size * sizeof *request->list.leaders)};
     return after;
@@ -12,6 +18,12 @@ struct election_name checkpoint_page_begin(struct election_request *request)
 bool checkpoint_page_add(struct election_request *request, const struct election_leader *row)
 {
     struct election_list *list = &request->list;
+    if (request->kind.n > 0 && !str_eq(row->kind, request->kind)) {
+        return false;
+    }
+    if (request->prefix.n > 0 && !str_starts(row->election, request->prefix)) {
+        return request->kind.n == 0 || str_cmp(row->election, request->prefix) < 0;
+    }
     if (list->n == request->page_size) {
         list->more = true;
         return false;
@@ -20,7 +32,8 @@ bool checkpoint_page_add(struct election_request *request, const struct election
         (struct election_leader){.kind = arena_str(request->arena, row->kind),
                                  .election = arena_str(request->arena, row->election),
                                  .leader = arena_str(request->arena, row->leader),
-                                 .checkpoint = arena_str(request->arena, row->checkpoint)};
+                                 .checkpoint = arena_str(request->arena, row->checkpoint),
+                                 .options = row->options};
     return true;
 }
 

@@ -5,17 +5,9 @@
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
 
-/*
- * The maximum number of checkpoints that one checkpoints_expire() call deletes, to keep the call fast. Old
- * checkpoints cannot pile up, because each write adds at most one and calls checkpoints_expire() first.
- */
-#define EXPIRE_MAX 8
-
 struct checkpoint_entry {
     struct election_key key;
     struct tree_node order;
-    struct list age;
-    struct wall written;
     /* Until checkpoints_settle() or a read, the request that wrote this entry and the entry that it replaced. */
     const struct election_request *writer;
     struct checkpoint_entry *replaced;
@@ -30,7 +22,7 @@ static bool contains(struct str text, const char *part)
 
 /*
  * Looks for the members that job_record_parse() requires. Parsing would be too slow for every write, and a false
- * match only keeps a checkpoint for longer.
+ * match only keeps a failed write.
  */
 static bool is_job_record(struct str text)
 {
@@ -43,11 +35,6 @@ static bool is_job_record(struct str text)
 static bool may_undo(struct str text)
 {
     return !is_job_record(text) || contains(text, "\"result\":\"running\"");
-}
-
-int64_t checkpoint_kept_ms(struct str text)
-{
-    return is_job_record(text) ? JOB_RECORD_KEPT_MS : CHECKPOINT_KEPT_MS;
 }
 
 static int compare_name(const void *name, const struct tree_node *node)
@@ -69,7 +56,6 @@ static void unlink_entry(struct checkpoints *table, struct checkpoint_entry *ent
     const struct election_name name = {entry->key.kind, entry->key.election};
     tree_remove(&table->ordered, &entry->order, &name, compare_name);
     election_map_remove(&table->by_name, &entry->key);
-    list_remove(&entry->age);
     make_final(entry);
 }
 
@@ -83,84 +69,58 @@ void checkpoints_init(struct checkpoints *table, uint64_t seed)
 {
     election_map_init(&table->by_name, seed);
     table->ordered = NULL;
-    list_init(&table->by_age[0]);
-    list_init(&table->by_age[1]);
 }
 
 void checkpoints_fini(struct checkpoints *table)
 {
-    for (size_t i = 0; i < ARRAY_LENGTH(table->by_age); i++) {
-        while (!list_is_empty(&table->by_age[i])) {
-            drop(table, CONTAINER_OF(table->by_age[i].next, struct checkpoint_entry, age));
-        }
+    while (table->ordered != NULL) {
+        drop(table, CONTAINER_OF(table->ordered, struct checkpoint_entry, order));
     }
     election_map_fini(&table->by_name);
 }
 
 static struct checkpoint_entry *add(struct checkpoints *table, struct str kind, struct str election,
-                                    struct str text, struct wall now)
+                                    struct str text)
 {
     struct checkpoint_entry *entry =
         election_map_add(&table->by_name, sizeof *entry + text.n, kind, election);
-    entry->written = now;
     entry->text = str_from(memcpy(entry->bytes, text.p, text.n), text.n);
     tree_insert(&table->ordered, &entry->order, &(struct election_name){kind, election}, compare_name);
-    list_insert(&table->by_age[is_job_record(entry->text)], &entry->age);
     return entry;
 }
 
-void checkpoints_put(struct checkpoints *table, struct str kind, struct str election, struct str text,
-                     struct wall now)
+void checkpoints_put(struct checkpoints *table, struct str kind, struct str election, struct str text)
 {
     struct checkpoint_entry *entry = election_map_find(&table->by_name, kind, election);
     if (entry != NULL) {
         drop(table, entry);
     }
-    (void)add(table, kind, election, text, now);
-}
-
-static void expire_list(struct checkpoints *table, struct list *by_age, struct wall now,
-                        void (*dropped)(void *arg, struct str kind, struct str election), void *arg)
-{
-    for (int i = 0; i < EXPIRE_MAX && !list_is_empty(by_age); i++) {
-        struct checkpoint_entry *oldest = CONTAINER_OF(by_age->next, struct checkpoint_entry, age);
-        if (oldest->written.us >= now.us - checkpoint_kept_ms(oldest->text) * 1000) {
-            return;
-        }
-        if (dropped != NULL) {
-            dropped(arg, oldest->key.kind, oldest->key.election);
-        }
-        drop(table, oldest);
+    if (text.n > 0) {
+        (void)add(table, kind, election, text);
     }
 }
 
-void checkpoints_expire(struct checkpoints *table, struct wall now,
-                        void (*dropped)(void *arg, struct str kind, struct str election), void *arg)
+enum err checkpoints_set(struct checkpoints *table, struct election_request *request)
 {
-    expire_list(table, &table->by_age[0], now, dropped, arg);
-    expire_list(table, &table->by_age[1], now, dropped, arg);
-}
-
-enum err checkpoints_set(struct checkpoints *table, struct election_request *request, struct wall now)
-{
+    if (request->checkpoint.n == 0) {
+        checkpoints_put(table, request->kind, request->election, STR(""));
+        return EA_OK;
+    }
     struct checkpoint_entry *replaced = election_map_find(&table->by_name, request->kind, request->election);
     if (election_map_size(&table->by_name) >= CHECKPOINTS_MAX && replaced == NULL) {
-        request->reason =
-            STR("too many checkpoints: the limit is 100000 elections; a checkpoint expires after 35 days, "
-                "and a job record after 400");
+        request->reason = STR("too many checkpoints: the limit is 100000 elections; remove unused ones");
         return EA_FULL;
     }
     if (replaced != NULL) {
         unlink_entry(table, replaced);
     }
-    struct checkpoint_entry *entry = add(table, request->kind, request->election, request->checkpoint, now);
+    struct checkpoint_entry *entry = add(table, request->kind, request->election, request->checkpoint);
     entry->writer = request;
     entry->replaced = replaced;
     return EA_OK;
 }
 
-bool checkpoints_settle(struct checkpoints *table, const struct election_request *request, struct str *text,
-                        struct wall *written)
+bool checkpoints_settle(struct checkpoints *table, const struct election_request *request, struct str *text)
 {
     struct checkpoint_entry *entry = election_map_find(&table->by_name, request->kind, request->election);
     if (entry == NULL || entry->writer != request) {
@@ -174,10 +134,8 @@ bool checkpoints_settle(struct checkpoints *table, const struct election_request
     entry->replaced = NULL;
     drop(table, entry);
     *text = STR("");
-    *written = (struct wall){0};
     if (replaced != NULL) {
-        *text = add(table, request->kind, request->election, replaced->text, replaced->written)->text;
-        *written = replaced->written;
+        *text = add(table, request->kind, request->election, replaced->text)->text;
         mem_free(replaced);
     }
     return true;
@@ -194,16 +152,49 @@ enum err checkpoints_get(const struct checkpoints *table, struct election_reques
     return EA_OK;
 }
 
-void checkpoints_list(const struct checkpoints *table, struct election_request *request)
+static struct checkpoint_entry *next_entry(struct tree_cursor *cursor)
+{
+    const struct tree_node *node = tree_next(cursor);
+    return node != NULL ? CONTAINER_OF(node, struct checkpoint_entry, order) : NULL;
+}
+
+static struct election_name name_of(const struct checkpoint_entry *entry)
+{
+    return (struct election_name){entry->key.kind, entry->key.election};
+}
+
+void checkpoints_put_options(struct checkpoints *table, struct str kind, struct str election,
+                             const struct election_options *options)
+{
+    size_t n = election_options_are_set(options) ? sizeof *options : 0;
+    checkpoints_put(table, kind, election, str_from((const char *)options, n));
+}
+
+void checkpoints_list(const struct checkpoints *table, const struct checkpoints *options_table,
+                      struct election_request *request)
 {
     const struct election_name after = checkpoint_page_begin(request);
-    struct tree_cursor cursor;
-    tree_seek(&cursor, table->ordered, &after, compare_name);
-    for (const struct tree_node *node; (node = tree_next(&cursor)) != NULL;) {
-        struct checkpoint_entry *entry = CONTAINER_OF(node, struct checkpoint_entry, order);
-        make_final(entry);
-        const struct election_leader row = {
-            .kind = entry->key.kind, .election = entry->key.election, .checkpoint = entry->text};
+    struct tree_cursor values;
+    struct tree_cursor options;
+    tree_seek(&values, table->ordered, &after, compare_name);
+    tree_seek(&options, request->is_complete ? options_table->ordered : NULL, &after, compare_name);
+    struct checkpoint_entry *value = next_entry(&values);
+    const struct checkpoint_entry *option = next_entry(&options);
+    while (value != NULL || option != NULL) {
+        int order = value == NULL    ? 1
+                    : option == NULL ? -1
+                                     : election_name_cmp(name_of(value), name_of(option));
+        const struct election_name name = name_of(order <= 0 ? value : option);
+        struct election_leader row = {.kind = name.kind, .election = name.election};
+        if (order <= 0) {
+            make_final(value);
+            row.checkpoint = value->text;
+            value = next_entry(&values);
+        }
+        if (order >= 0) {
+            memcpy(&row.options, option->text.p, sizeof row.options);
+            option = next_entry(&options);
+        }
         if (!checkpoint_page_add(request, &row)) {
             break;
         }

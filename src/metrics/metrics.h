@@ -25,22 +25,24 @@ struct metrics_jobs;
 struct metrics_worker;
 
 /* The API methods that are measured, as A(constant, value of the label `action`). */
-#define METRICS_ACTIONS(A)                 \
-    A(CAMPAIGN, "campaign")                \
-    A(EXTEND, "extend_elected_term")       \
-    A(RESIGN, "resign")                    \
-    A(HANDOVER, "handover")                \
-    A(GET_LEADER, "get_leader")            \
-    A(LIST_LEADERS, "list_leaders")        \
-    A(GET_ELECTION, "get_election")        \
-    A(GET_PODS, "get_pods")                \
-    A(OBSERVE, "observe")                  \
-    A(HOLD, "hold")                        \
-    A(BEAT, "beat")                        \
-    A(SET_OPTIONS, "set_election_options") \
-    A(SET_CHECKPOINT, "set_checkpoint")    \
-    A(GET_CHECKPOINT, "get_checkpoint")    \
-    A(LIST_JOBS, "list_jobs")              \
+#define METRICS_ACTIONS(A)                    \
+    A(CAMPAIGN, "campaign")                   \
+    A(EXTEND, "extend_elected_term")          \
+    A(RESIGN, "resign")                       \
+    A(HANDOVER, "handover")                   \
+    A(GET_LEADER, "get_leader")               \
+    A(LIST_LEADERS, "list_leaders")           \
+    A(GET_ELECTION, "get_election")           \
+    A(GET_PODS, "get_pods")                   \
+    A(OBSERVE, "observe")                     \
+    A(HOLD, "hold")                           \
+    A(BEAT, "beat")                           \
+    A(SET_OPTIONS, "set_election_options")    \
+    A(SET_CHECKPOINT, "set_checkpoint")       \
+    A(GET_CHECKPOINT, "get_checkpoint")       \
+    A(DELETE_CHECKPOINT, "delete_checkpoint") \
+    A(LIST_CHECKPOINTS, "list_checkpoints")   \
+    A(LIST_JOBS, "list_jobs")                 \
     A(ASSIGN, "assign")
 
 enum metrics_action {

@@ -109,6 +109,20 @@ static void only_the_leader_writes_a_checkpoint(void **state)
     expect_str(get_checkpoint(b).info.checkpoint, "second lease");
 }
 
+static void a_removed_checkpoint_stays_removed(void **state)
+{
+    struct bench *b = *state;
+    assert_true(with_metadata(b, OP_CAMPAIGN, "A", "").elected);
+    assert_int_equal(set_checkpoint(b, "A", 0, "x"), EA_OK);
+    assert_int_equal(set_checkpoint(b, "B", 0, ""), EA_HELD);
+    assert_int_equal(set_checkpoint(b, "A", 0, ""), EA_OK);
+    restart(b);
+    assert_int_equal(get_checkpoint(b).err, EA_NOT_FOUND);
+    assert_int_equal(bench_ask(b, bench_question(b, OP_LIST_CHECKPOINTS, "", "")).list.n, 0);
+    assert_int_equal(set_checkpoint(b, "A", 0, "y"), EA_OK);
+    expect_str(get_checkpoint(b).info.checkpoint, "y");
+}
+
 static void a_checkpoint_outlives_its_lease(void **state)
 {
     struct bench *b = *state;
@@ -220,6 +234,7 @@ struct suite suite_attachments(void)
         BENCH_TEST(metadata_ends_with_its_lease),
         BENCH_TEST(only_the_leader_writes_a_checkpoint),
         BENCH_TEST(a_checkpoint_outlives_its_lease),
+        BENCH_TEST(a_removed_checkpoint_stays_removed),
         BENCH_TEST(checkpoints_are_listed_by_kind_and_name),
         BENCH_TEST(changed_options_override_those_of_candidates),
         BENCH_TEST(options_can_be_set_in_advance_and_cleared),

@@ -48,6 +48,7 @@ TABLE = {
     "Assign": Row("candidate", SLOTS, "member", creates=True, fields={"wait": None}),
     "Assign that waits": Row("candidate", SLOTS, "member", creates=True, stream=True, fields={"wait": 1}),
     "SetElectionOptions": Row("admin", ELECTION, creates=True),
+    "DeleteCheckpoint": Row("admin", ELECTION),
     "GetLeader": Row("observer", ELECTION),
     "GetElection": Row("observer", ELECTION),
     "GetCheckpoint": Row("observer", ELECTION),
@@ -57,6 +58,7 @@ TABLE = {
     "Observe a kind": Row("observer", KIND, stream=True, fields={"election": None}),
     "Observe all kinds": Row("observer", NOTHING, stream=True, fields={"election": None, "kind": "*"}),  # the events are filtered
     "ListJobs": Row("observer", NOTHING),  # the list is filtered
+    "ListCheckpoints": Row("observer", NOTHING),  # the list is filtered
     "GetPods": Row("observer", NOTHING),
     "GetStatus": Row("observer", NOTHING, rate=None, spare=True),
     "SetStatus": Row("admin", EVERYTHING, rate=None, spare=True, fields={"state": "active"}),

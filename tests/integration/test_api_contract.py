@@ -30,7 +30,7 @@ def error(response):
 
 
 def test_the_examples_of_the_reference_work(agent):
-    last = ["Resign", "Handover", "SetStatus"]  # these end the lease that the other examples use
+    last = ["DeleteCheckpoint", "Resign", "Handover", "SetStatus"]  # these remove what the other examples use
     assert Electctl(agent).run("run", "--schedule", "0 2 * * *", "backup", "--", "true")[0] == 0
     for name in [name for name in METHODS if name not in [*last, "GetPods"]] + last:
         method, example = METHODS[name], METHODS[name].example

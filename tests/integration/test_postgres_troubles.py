@@ -256,12 +256,16 @@ def test_a_campaign_does_not_restore_a_deleted_checkpoint(primary, on, prefix): 
 
 
 @pytest.mark.thorough
-def test_deleting_rows_lifts_the_election_limit(clock, primary, on, prefix):  # noqa: F811
+def test_deleting_rows_lifts_the_checkpoint_limit(clock, primary, on, prefix):  # noqa: F811
     assert job_runs(primary.url(), "--key-prefix", prefix, "--once-per", "24h")
     primary.sql(f"""INSERT INTO {prefix}_records SELECT key || n, value, version, epoch, written
                     FROM {prefix}_records, generate_series(1, 20000) n WHERE key LIKE 'election/%'""")
     agent = on(primary.url()).start()
-    assert "election limit reached" in campaign(agent, "new", "a")[1]["message"]
-    primary.sql(f"TRUNCATE {prefix}_records")
-    clock.wait_for(lambda: campaign(agent, "new", "a")[1].get("elected"), "a new election", 60, step=1)
+
+    def write():
+        assert campaign(agent, "new", "a", LONG)[1]["elected"]
+        return agent.json("PUT", "/elections/default/new/checkpoint", {"leader": "a", "value": "x"})
+    assert "too many checkpoints" in write()[1]["message"]
+    primary.sql(f"DELETE FROM {prefix}_records WHERE key NOT LIKE '%/new'")
+    clock.wait_for(lambda: write()[0] == 200, "a new checkpoint", 60, step=1)
     clock.wait_for(lambda: agent.json("GET", "/jobs")[1].get("jobs", []) == [], "all deletions", 120, step=1)

@@ -542,8 +542,7 @@ static enum err set_checkpoint(struct question *q)
     if (!leads(q, q->request->candidate) || (token != 0 && token != q->election->lease.token)) {
         return show_tenure(q, is_led(q) ? EA_HELD : EA_NOT_FOUND);
     }
-    checkpoints_expire(&q->model->checkpoints, q->wall, NULL, NULL);
-    return checkpoints_set(&q->model->checkpoints, q->request, q->wall);
+    return checkpoints_set(&q->model->checkpoints, q->request);
 }
 
 static enum err get_checkpoint(struct question *q)
@@ -643,7 +642,7 @@ static enum err list(struct question *q)
 
 static enum err list_checkpoints(struct question *q)
 {
-    checkpoints_list(&q->model->checkpoints, q->request);
+    checkpoints_list(&q->model->checkpoints, NULL, q->request);
     for (size_t i = 0; i < q->request->list.n; i++) {
         struct election_leader *row = &q->request->list.leaders[i];
         const struct election *election = find(q->model, row->kind, row->election);

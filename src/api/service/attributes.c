@@ -11,7 +11,10 @@
 
 static struct str failure_text(const struct election_request *request)
 {
-    if (request->err == EA_NOT_FOUND && request->op == OP_GET_CHECKPOINT) {
+    if (request->err == EA_HELD && request->op == OP_DELETE_CHECKPOINT) {
+        return request->reason;
+    }
+    if (request->err == EA_NOT_FOUND && request->op != OP_SET_CHECKPOINT) {
         return STR("the election has no checkpoint");
     }
     if (request->err == EA_NOT_FOUND) {
@@ -32,7 +35,7 @@ static void on_done(struct election_request *request)
     }
     if (request->err != EA_OK) {
         call_fail(call, request->err == EA_FULL ? EA_EXHAUSTED : request->err, failure_text(request));
-    } else if (request->op == OP_GET_CHECKPOINT) {
+    } else if (request->op == OP_GET_CHECKPOINT || request->op == OP_DELETE_CHECKPOINT) {
         PB(Checkpoint) checkpoint = GRPC__ELECTION_AGENT__V1__CHECKPOINT__INIT;
         checkpoint.value = call_text(call, request->info.checkpoint);
         call_respond(call, &checkpoint.base);
@@ -60,6 +63,19 @@ static struct election_request *request_new(struct api_call *call, enum election
     return request;
 }
 
+static enum err check_lease(const struct election_request *request, struct error *error)
+{
+    if (request->token >= HLC_LIMIT) {
+        return error_set(error, EA_INVALID, "token: must be below 2^53");
+    }
+    return name_check_holder("leader", request->candidate, error);
+}
+
+static enum err check_deletion(const struct election_request *request, struct error *error)
+{
+    return request->candidate.n == 0 && request->token == 0 ? EA_OK : check_lease(request, error);
+}
+
 static enum err check_checkpoint(const struct election_request *request, struct error *error)
 {
     if (request->checkpoint.n == 0) {
@@ -69,20 +85,18 @@ static enum err check_checkpoint(const struct election_request *request, struct 
         return error_set(error, EA_INVALID, "value: must be at most %d bytes, got %zu", CHECKPOINT_BYTES_MAX,
                          request->checkpoint.n);
     }
-    if (request->token >= HLC_LIMIT) {
-        return error_set(error, EA_INVALID, "token: must be below 2^53");
-    }
-    return name_check_holder("leader", request->candidate, error);
+    return check_lease(request, error);
 }
 
 static void submit(struct election_request *request)
 {
     struct api_call *call = request->user;
     struct error error = ERROR_NONE;
-    bool by_leader = request->op == OP_SET_CHECKPOINT;
+    bool by_leader = request->op == OP_SET_CHECKPOINT || request->op == OP_DELETE_CHECKPOINT;
     if (name_check_kind(request->kind, &error) != EA_OK ||
         name_check("election", request->election, &error) != EA_OK ||
-        (by_leader && check_checkpoint(request, &error) != EA_OK)) {
+        (request->op == OP_SET_CHECKPOINT && check_checkpoint(request, &error) != EA_OK) ||
+        (request->op == OP_DELETE_CHECKPOINT && check_deletion(request, &error) != EA_OK)) {
         call_fail(call, error.code, str_of(error.text));
     } else if (!by_leader || !control_reject_if_inactive(call)) {
         admission_submit(call->worker, ADMISSION_UNARY, call, request);
@@ -116,4 +130,13 @@ void attributes_get_checkpoint(struct api_call *call)
 {
     const PB(GetCheckpointRequest) *in = (const void *)call->request;
     submit(request_new(call, OP_GET_CHECKPOINT, in->kind, in->election));
+}
+
+void attributes_delete_checkpoint(struct api_call *call)
+{
+    const PB(DeleteCheckpointRequest) *in = (const void *)call->request;
+    struct election_request *request = request_new(call, OP_DELETE_CHECKPOINT, in->kind, in->election);
+    request->candidate = str_of(in->leader);
+    request->token = in->token;
+    submit(request);
 }

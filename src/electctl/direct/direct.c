@@ -64,6 +64,9 @@ static void fail_unavailable(struct direct *direct, const char *cause)
 
 static const char *missing_message(enum election_op op)
 {
+    if (op == OP_GET_CHECKPOINT || op == OP_DELETE_CHECKPOINT) {
+        return "the election has no checkpoint";
+    }
     return op == OP_RESIGN
                ? "cannot resign: the candidate is not the leader, or the fencing token does not match"
                : "the election has no leader";
@@ -73,6 +76,10 @@ void direct_convert_result(struct direct *direct, const struct election_request 
                            struct ctl_response *response)
 {
     bool is_explained = request->op == OP_INFO && request->blocked != BLOCK_NONE;
+    if (request->err == EA_HELD && request->op == OP_DELETE_CHECKPOINT) {
+        set_failure(direct, response, EA_HELD, request->reason.p);
+        return;
+    }
     if (request->err != EA_OK && !is_explained) {
         set_failure(
             direct, response, request->err,
@@ -254,6 +261,12 @@ static enum err check_request(const struct election_request *request, struct err
         return name_check("leader", request->candidate, error);
     case OP_LIST:
         return name_check_kind(request->kind, error);
+    case OP_LIST_CHECKPOINTS:
+        return request->kind.n > 0 ? name_check_kind(request->kind, error) : EA_OK;
+    case OP_DELETE_CHECKPOINT:
+        return request->candidate.n > 0 || request->token != 0
+                   ? name_check("leader", request->candidate, error)
+                   : EA_OK;
     default:
         return EA_OK;
     }

@@ -65,6 +65,42 @@ static void add_info(json_t *out, const struct election_request *request)
                        info->options.min_tenure_ms, "lock_delay", info->options.lock_delay_ms));
 }
 
+static json_t *new_checkpoint_page(const struct election_request *request, const char *key, json_t *rows)
+{
+    const struct election_list *list = &request->list;
+    json_t *out = json_pack("{s:o}", key, rows);
+    set_text(out, "next_page_token",
+             list->more ? checkpoint_page_cursor(&list->leaders[list->n - 1], request->arena) : STR(""));
+    return out;
+}
+
+static void add_options(json_t *out, const struct election_options *options)
+{
+    (void)json_object_update_new(
+        out, json_pack("{s:i,s:i,s:i}", "fail_back_delay", options->fail_back_delay_ms, "min_tenure",
+                       options->min_tenure_ms, "lock_delay", options->lock_delay_ms));
+}
+
+static json_t *new_checkpoints(const struct election_request *request)
+{
+    json_t *checkpoints = json_array();
+    for (size_t i = 0; i < request->list.n; i++) {
+        const struct election_leader *row = &request->list.leaders[i];
+        if (checkpoint_page_row_has_data(row)) {
+            json_t *out = json_object();
+            set_text(out, "kind", row->kind);
+            set_text(out, "election", row->election);
+            set_text(out, "leader", row->leader);
+            set_text(out, "value", row->checkpoint);
+            if (election_options_are_set(&row->options)) {
+                add_options(out, &row->options);
+            }
+            (void)json_array_append_new(checkpoints, out);
+        }
+    }
+    return new_checkpoint_page(request, "checkpoints", checkpoints);
+}
+
 static json_t *new_jobs(const struct election_request *request, struct wall now)
 {
     const struct election_list *list = &request->list;
@@ -76,10 +112,7 @@ static json_t *new_jobs(const struct election_request *request, struct wall now)
             (void)json_array_append_new(jobs, job_view(row->kind, row->election, row->leader, &record, now));
         }
     }
-    json_t *out = json_pack("{s:o}", "jobs", jobs);
-    set_text(out, "next_page_token",
-             list->more ? checkpoint_page_cursor(&list->leaders[list->n - 1], request->arena) : STR(""));
-    return out;
+    return new_checkpoint_page(request, "jobs", jobs);
 }
 
 static json_t *new_leaders(const struct election_list *list)
@@ -108,7 +141,10 @@ json_t *direct_json_result(const struct election_request *request, struct mono n
 {
     const struct election_lease *lease = &request->lease;
     if (request->op == OP_LIST_CHECKPOINTS) {
-        return new_jobs(request, wall);
+        return request->is_complete ? new_checkpoints(request) : new_jobs(request, wall);
+    }
+    if (request->op == OP_DELETE_CHECKPOINT) {
+        return json_pack("{s:o}", "value", output_json_string(request->info.checkpoint));
     }
     if (election_op_is_paged(request->op)) {
         return new_leaders(&request->list);

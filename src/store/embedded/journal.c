@@ -75,7 +75,8 @@ static bool is_literal(unsigned char byte)
 static void write_attachment(const struct journal_entry *entry, struct buf *out)
 {
     buf_add_str(out, entry->type == ATTACHMENT_METADATA ? STR("metadata\t") : STR("checkpoint\t"));
-    buf_add_u64(out, entry->stamp);
+    /* Releases up to 1.1 delete a checkpoint 35 days after its stamp, as they would after a rollback. */
+    buf_add_u64(out, entry->type == ATTACHMENT_CHECKPOINT ? INT64_MAX : entry->stamp);
     buf_add_str(out, STR(" "));
     buf_add_percent(out, entry->text, is_literal);
 }
@@ -92,6 +93,7 @@ static bool read_options(struct str options, struct str locked, struct str leade
                          struct journal_entry *entry)
 {
     entry->leader = leader;
+    entry->is_kept = locked.n > 1 && locked.p[0] == '0';
     return name_check("leader", leader, NULL) == EA_OK && str_to_i64(locked, &entry->locked_until.us) &&
            entry->locked_until.us >= 0 &&
            (options.n == 0 || election_options_parse(options, &entry->options));
@@ -111,7 +113,8 @@ void journal_entry_format(const struct journal_entry *entry, struct buf *out)
         int n = election_options_are_set(&entry->options)
                     ? (int)election_options_format(&entry->options, options)
                     : 0;
-        buf_format(out, "%.*s\t%" PRId64 " %.*s", n, options, entry->locked_until.us, STR_ARG(entry->leader));
+        buf_format(out, "%.*s\t%s%" PRId64 " %.*s", n, options, entry->is_kept ? "0" : "",
+                   entry->locked_until.us, STR_ARG(entry->leader));
     } else {
         write_attachment(entry, out);
     }

@@ -9,7 +9,8 @@
  *   CHECKSUM KIND/ELECTION \t OPTIONS \t LOCKED LEADER \n
  *
  * OPTIONS is the output of election_options_format(), or empty if they were deleted. LOCKED is the end of the
- * lock delay in microseconds since 1970, or 0. LEADER is the last leader. Names cannot contain tabs or
+ * lock delay in microseconds since 1970, or 0. An extra leading 0, which older agents ignore, marks options that
+ * are kept. LEADER is the last leader. Names cannot contain tabs or
  * newlines. Metadata and checkpoints have lines of their own:
  *
  *   CHECKSUM KIND/ELECTION \t metadata|checkpoint \t STAMP TEXT \n
@@ -40,6 +41,7 @@ struct journal_entry {
     struct str kind;
     struct str election;
     struct election_options options; /* all 0 if the options were deleted */
+    bool is_kept;                    /* as in struct stored_election_options */
     struct wall locked_until;        /* the end of the lock delay, or 0 if there is none */
     struct str leader;               /* the last leader */
     enum attachment_type type;

@@ -76,6 +76,7 @@ static void merge_parts(struct list_job *job)
             .metadata = arena_str(request->arena, leader->metadata),
             .kind = arena_str(request->arena, leader->kind),
             .checkpoint = arena_str(request->arena, leader->checkpoint),
+            .options = leader->options,
         };
         part->n_merged++;
     }
@@ -132,6 +133,8 @@ void list_submit(struct embedded_worker *worker, struct election_request *reques
             .op = request->op,
             .kind = request->kind,
             .after = request->after,
+            .prefix = request->prefix,
+            .is_complete = request->is_complete,
             .page_size = request->op == OP_LIST && request->page_size > LEASE_TABLE_PAGE_MAX
                              ? LEASE_TABLE_PAGE_MAX
                              : request->page_size,

@@ -81,6 +81,7 @@ static void on_put_options(void *arg, const struct stored_election_options *stor
         worker, &(struct journal_entry){.kind = stored->kind,
                                         .election = stored->election,
                                         .options = stored->options,
+                                        .is_kept = stored->is_kept,
                                         .locked_until = locked_until.us > 0 ? locked_until : (struct wall){0},
                                         .leader = stored->leader.n > 0 ? stored->leader : STR("-")});
     embedded_worker_queue_flush(worker);
@@ -515,6 +516,7 @@ void embedded_worker_replay_journal(struct embedded_worker *worker, struct mono 
     }
     struct stored_election_options stored = {
         .kind = entry->kind, .election = entry->election, .leader = entry->leader, .options = entry->options};
+    stored.is_kept = entry->is_kept;
     int64_t delay_us = entry->options.lock_delay_ms * INT64_C(1000);
     int64_t left_us = entry->locked_until.us > wall.us ? entry->locked_until.us - wall.us : 0;
     if (left_us > 0) {

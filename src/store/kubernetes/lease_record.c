@@ -72,6 +72,8 @@ void lease_to_record(const struct kube_lease *lease, struct cas_record *out)
     if (!election_options_parse(kube_lease_annotation(lease, LEASE_OPTIONS_ANNOTATION), &out->options)) {
         out->options = (struct election_options){0};
     }
+    /* A Lease is never deleted, so the options of a campaign last as long as an operator's. */
+    out->keeps_options = election_options_are_set(&out->options);
     if (out->holder[0] != '\0' && name_check("holder", str_of(out->holder), &ignored) != EA_OK) {
         out->invalid = "the Lease's holderIdentity is not a valid candidate name; correct it";
     }

@@ -130,6 +130,9 @@ static void add_body(const struct cas_record *r, struct buf *out)
         char text[ELECTION_OPTIONS_TEXT_BYTES];
         add_string(out, ",\"options\":", str_from(text, election_options_format(&r->options, text)));
     }
+    if (r->keeps_options) {
+        buf_add_str(out, STR(",\"keeps_options\":true"));
+    }
     if (r->metadata.n > 0) {
         add_string(out, ",\"metadata\":", r->metadata);
     }
@@ -222,6 +225,7 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
     r->nonce = (uint32_t)json_integer_value(json_object_get(doc, "nonce"));
     r->renews = (uint32_t)json_integer_value(json_object_get(doc, "renews"));
     r->settled = json_is_true(json_object_get(doc, "settled"));
+    r->keeps_options = json_is_true(json_object_get(doc, "keeps_options"));
     r->metadata = get_optional_text(json_object_get(doc, "metadata"), METADATA_BYTES_MAX, &ok);
     r->checkpoint = get_optional_text(json_object_get(doc, "checkpoint"), CHECKPOINT_BYTES_MAX, &ok);
     const json_t *stepped_down = json_object_get(doc, "stepped_down");

@@ -41,7 +41,8 @@ void cas_list_update(struct cas_entry *entry)
 {
     struct cas_store *store = entry->store;
     set_indexed(&store->leaders, &entry->in_leaders, entry, entry->view.has_leader);
-    set_indexed(&store->checkpoints, &entry->in_checkpoints, entry, entry->view.record.checkpoint.n > 0);
+    set_indexed(&store->checkpoints, &entry->in_checkpoints, entry,
+                entry->view.record.checkpoint.n > 0 || entry->view.record.keeps_options);
 }
 
 void cas_list_forget(struct cas_entry *entry)
@@ -96,11 +97,14 @@ static void list_checkpoints(const struct cas_store *store, struct election_requ
     for (const struct tree_node *node; (node = tree_next(&cursor)) != NULL;) {
         const struct cas_view *view = &entry_of(node)->view;
         bool has_leader = view_has_active_lease(view, loop_now(store->loop));
-        const struct election_leader row = {.kind = view_kind(view),
-                                            .election = view_election(view),
-                                            .leader = has_leader ? view_leader(view) : STR(""),
-                                            .checkpoint = view->record.checkpoint};
-        if (row.checkpoint.n > 0 && (has_leader || view_exists(view)) &&
+        struct election_leader row = {.kind = view_kind(view),
+                                      .election = view_election(view),
+                                      .leader = has_leader ? view_leader(view) : STR(""),
+                                      .checkpoint = view->record.checkpoint};
+        if (request->is_complete && view->record.keeps_options) {
+            row.options = view->record.options;
+        }
+        if (checkpoint_page_row_has_data(&row) && (has_leader || view_exists(view)) &&
             !checkpoint_page_add(request, &row)) {
             break;
         }

@@ -83,6 +83,7 @@ struct cas_record {
      */
     enum election_action last;
     struct election_options options;
+    bool keeps_options; /* OP_SET_OPTIONS has set them, so the record is not deleted */
     struct str metadata;
     struct str checkpoint;
     uint32_t nonce; /* A random number that identifies the write, or 0 if the back end does not store one. */

@@ -286,6 +286,7 @@ static bool decide_get(const struct cas_decision *d)
 static bool decide_set_options(const struct cas_decision *d)
 {
     plan_unchanged_lease(d, PLAN_SET, d->request->options);
+    d->plan->sets_options = true;
     return false;
 }
 
@@ -295,8 +296,9 @@ static bool decide_set_checkpoint(const struct cas_decision *d)
         return finish_with_lease(d, d->has_leader ? EA_HELD : EA_NOT_FOUND);
     }
     plan_unchanged_lease(d, PLAN_SET, d->view->options);
+    d->plan->sets_checkpoint = true;
     d->plan->checkpoint = d->request->checkpoint;
-    d->plan->shows_use = true;
+    d->plan->shows_use = d->request->checkpoint.n > 0; /* an operator deletes, and a leader writes */
     return false;
 }
 
@@ -447,6 +449,8 @@ void plan_build_record(const struct cas_plan *plan, const struct cas_view *view,
     next.acquired = plan->acquired;
     next.renewed = plan->renewed;
     next.options = plan->options;
+    next.keeps_options =
+        election_options_are_set(&plan->options) && (plan->sets_options || old->keeps_options);
     next.settled = plan->kind == PLAN_GRANT || (old->settled && !old->inherited);
     next.nonce = plan->nonce;
     next.renews = 0;
@@ -460,7 +464,7 @@ void plan_build_record(const struct cas_plan *plan, const struct cas_view *view,
     if (plan->metadata.n > 0 || plan->kind == PLAN_GRANT || plan->holder[0] == '\0') {
         next.metadata = plan->metadata;
     }
-    if (plan->checkpoint.n > 0) {
+    if (plan->sets_checkpoint) {
         next.checkpoint = plan->checkpoint;
     }
     if (changed && next.last != ACTION_COUNT) {

@@ -37,12 +37,10 @@ struct cas_plan {
     struct wall acquired;
     struct wall renewed;
     struct election_options options; /* the election's options after the write */
-    /*
-     * The metadata and checkpoint to store, borrowed from the request. An empty string keeps the stored
-     * value.
-     */
-    struct str metadata;
-    struct str checkpoint;
+    bool sets_options;               /* for OP_SET_OPTIONS */
+    struct str metadata;             /* borrowed from the request; empty keeps the stored value */
+    bool sets_checkpoint;
+    struct str checkpoint;         /* borrowed from the request; empty removes it */
     struct lease_version replaced; /* for PLAN_RENEW, identifies the previous grant or renewal */
     /*
      * When the plan was made, when its lease expires, and its term. The two times are on this process's

@@ -165,6 +165,8 @@ static const struct row {
     {METHOD_GET_LEADER, "/election/e", "election=e", {OK, OK, OK, UNAVAILABLE}},
     {METHOD_GET_ELECTION, "/elections/default/e", "election=e", {OK, OK, OK, UNAVAILABLE}},
     {METHOD_LIST_LEADERS, "/elections/default", "kind=default", {OK, OK, OK, UNAVAILABLE}},
+    {METHOD_DELETE_CHECKPOINT, "/elections/default/e/checkpoint", "election=e", {"NOT_FOUND/5", "STANDBY/9", "NOT_FOUND/5", UNAVAILABLE}},
+    {METHOD_LIST_CHECKPOINTS, "/checkpoints", "page_size=1", {OK, OK, OK, UNAVAILABLE}},
     {METHOD_LIST_JOBS, "/jobs", "page_size=1", {OK, OK, OK, UNAVAILABLE}},
     {METHOD_OBSERVE, "/elections/default/events", "kind=default", {OPEN, OPEN, LEAVING, UNAVAILABLE}},
     /* These do not depend on the election store. */

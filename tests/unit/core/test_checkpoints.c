@@ -8,59 +8,12 @@
 
 #include "core/checkpoints.h"
 
-static enum err set(struct checkpoints *table, uint64_t election, int64_t now_ms)
+static enum err set(struct checkpoints *table, uint64_t election)
 {
     char name[24];
     struct election_request request = {
         .kind = STR("k"), .election = {name, str_from_u64(election, name)}, .checkpoint = STR("done")};
-    return checkpoints_set(table, &request, (struct wall){now_ms * 1000});
-}
-
-static void expect_second(void *arg, struct str kind, struct str election)
-{
-    assert_true(str_eq(election, STR("2")));
-}
-
-static void retention_counts_from_the_last_write(void **state)
-{
-    struct checkpoints table;
-    checkpoints_init(&table, 1);
-    assert_int_equal(set(&table, 1, 0), EA_OK);
-    assert_int_equal(set(&table, 2, 0), EA_OK);
-    assert_int_equal(set(&table, 1, 5), EA_OK);
-    checkpoints_expire(&table, (struct wall){CHECKPOINT_KEPT_MS * 1000}, NULL, NULL);
-    assert_int_equal(election_map_size(&table.by_name), 2);
-    checkpoints_expire(&table, (struct wall){(CHECKPOINT_KEPT_MS + 1) * 1000}, expect_second, NULL);
-    assert_int_equal(election_map_size(&table.by_name), 1);
-    checkpoints_fini(&table);
-}
-
-static void only_a_job_record_outlasts_a_year(void **state)
-{
-    static const struct {
-        const char *text;
-        bool is_kept;
-    } rows[] = {
-        {"{\"job\":{\"due_at\":\"T\"}}", true},
-        {"{\"invoked_at\":\"T\",\"finished_at\":\"T\"}", true},
-        {"{\"job\":{\"due_at\":\"T\",\"forgotten\":true}}", false},
-        {"[{\"job\":{\"due_at\":\"T\"}}]", false},
-        {"{\"job\":7}", false},
-        {"{\"due_at\":7}", false},
-        {"{\"invoked_at\":7}", false},
-        {"{\"finished_at\":7}", false},
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct checkpoints table;
-        checkpoints_init(&table, 1);
-        checkpoints_put(&table, STR("k"), STR("e"), str_of(rows[i].text), (struct wall){0});
-        assert_int_equal(set(&table, 1, 0), EA_OK); /* An older job record must not keep this one. */
-        checkpoints_expire(&table, (struct wall){JOB_RECORD_KEPT_MS * 1000}, NULL, NULL);
-        assert_int_equal(election_map_size(&table.by_name), rows[i].is_kept);
-        checkpoints_expire(&table, (struct wall){JOB_RECORD_KEPT_MS * 1000 + 1}, NULL, NULL);
-        assert_int_equal(election_map_size(&table.by_name), 0);
-        checkpoints_fini(&table);
-    }
+    return checkpoints_set(table, &request);
 }
 
 static void a_full_table_accepts_only_updates(void **state)
@@ -68,10 +21,10 @@ static void a_full_table_accepts_only_updates(void **state)
     struct checkpoints table;
     checkpoints_init(&table, 1);
     for (uint64_t i = 0; i < CHECKPOINTS_MAX; i++) {
-        assert_int_equal(set(&table, i, 0), EA_OK);
+        assert_int_equal(set(&table, i), EA_OK);
     }
-    assert_int_equal(set(&table, CHECKPOINTS_MAX, 0), EA_FULL);
-    assert_int_equal(set(&table, 7, 0), EA_OK);
+    assert_int_equal(set(&table, CHECKPOINTS_MAX), EA_FULL);
+    assert_int_equal(set(&table, 7), EA_OK);
     checkpoints_fini(&table);
 }
 
@@ -95,20 +48,19 @@ static void a_failed_write_is_undone_unless_it_was_read_or_replaced(void **state
             .kind = STR("k"), .election = STR("e"), .checkpoint = STR("new"), .arena = &arena};
         struct election_request other = write;
         struct str text;
-        struct wall written;
         checkpoints_init(&table, 1);
-        checkpoints_put(&table, STR("k"), STR("e"), STR("old"), (struct wall){5});
-        assert_int_equal(checkpoints_set(&table, &write, (struct wall){6}), EA_OK);
+        checkpoints_put(&table, STR("k"), STR("e"), STR("old"));
+        assert_int_equal(checkpoints_set(&table, &write), EA_OK);
         if (rows[i].meanwhile == OP_GET_CHECKPOINT) {
             assert_int_equal(checkpoints_get(&table, &other), EA_OK);
         } else if (rows[i].meanwhile == OP_LIST_CHECKPOINTS) {
-            checkpoints_list(&table, &(struct election_request){.page_size = 10, .arena = &arena});
+            checkpoints_list(&table, NULL, &(struct election_request){.page_size = 10, .arena = &arena});
         } else if (rows[i].meanwhile == OP_SET_CHECKPOINT) {
-            assert_int_equal(checkpoints_set(&table, &other, (struct wall){7}), EA_OK);
+            assert_int_equal(checkpoints_set(&table, &other), EA_OK);
         }
         write.err = rows[i].result;
-        assert_int_equal(checkpoints_settle(&table, &write, &text, &written), rows[i].is_undone);
-        assert_true(!rows[i].is_undone || (str_eq(text, STR("old")) && written.us == 5));
+        assert_int_equal(checkpoints_settle(&table, &write, &text), rows[i].is_undone);
+        assert_true(!rows[i].is_undone || str_eq(text, STR("old")));
         assert_int_equal(checkpoints_get(&table, &other), EA_OK);
         assert_true(str_eq(other.info.checkpoint, rows[i].is_undone ? STR("old") : STR("new")));
         checkpoints_fini(&table);
@@ -120,8 +72,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_failed_write_is_undone_unless_it_was_read_or_replaced),
-        cmocka_unit_test(retention_counts_from_the_last_write),
-        cmocka_unit_test(only_a_job_record_outlasts_a_year),
         cmocka_unit_test(a_full_table_accepts_only_updates),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -158,10 +158,10 @@ static void a_page_of_the_checkpoint_table_skips_other_rows(void **state)
     struct checkpoints table;
     checkpoints_init(&table, 1);
     for (int i = 0; i < 2 * MANY; i++) {
-        checkpoints_put(&table, STR("k"), numbered(f, "e", i % MANY), STR("done"), (struct wall){0});
+        checkpoints_put(&table, STR("k"), numbered(f, "e", i % MANY), STR("done"));
     }
     struct election_request request = page_request(f, OP_LIST_CHECKPOINTS, "k/e1999");
-    checkpoints_list(&table, &request);
+    checkpoints_list(&table, NULL, &request);
     expect_page(request.list, "e2000", PAGE_ROWS, true);
     checkpoints_fini(&table);
 }

@@ -30,21 +30,12 @@ void attachments_set_metadata(struct lease_table *table, struct table_entry *lea
     }
 }
 
-static void on_checkpoint_dropped(void *arg, struct str kind, struct str election)
+enum err attachments_set_checkpoint(struct lease_table *table, struct election_request *request)
 {
-    report_attachment(
-        arg, (struct stored_attachment){.type = ATTACHMENT_CHECKPOINT, .kind = kind, .election = election});
-}
-
-enum err attachments_set_checkpoint(struct lease_table *table, struct election_request *request,
-                                    struct wall now)
-{
-    checkpoints_expire(&table->checkpoints, now, on_checkpoint_dropped, table);
-    enum err err = checkpoints_set(&table->checkpoints, request, now);
+    enum err err = checkpoints_set(&table->checkpoints, request);
     if (err == EA_OK) {
-        report_attachment(table,
-                          (struct stored_attachment){ATTACHMENT_CHECKPOINT, request->kind, request->election,
-                                                     (uint64_t)now.us, request->checkpoint});
+        report_attachment(table, (struct stored_attachment){ATTACHMENT_CHECKPOINT, request->kind,
+                                                            request->election, 0, request->checkpoint});
     }
     return err;
 }
@@ -52,18 +43,16 @@ enum err attachments_set_checkpoint(struct lease_table *table, struct election_r
 void lease_table_settle_checkpoint(struct lease_table *table, const struct election_request *request)
 {
     struct str text;
-    struct wall written;
-    if (checkpoints_settle(&table->checkpoints, request, &text, &written)) {
+    if (checkpoints_settle(&table->checkpoints, request, &text)) {
         report_attachment(table, (struct stored_attachment){ATTACHMENT_CHECKPOINT, request->kind,
-                                                            request->election, (uint64_t)written.us, text});
+                                                            request->election, 0, text});
     }
 }
 
 void lease_table_restore_attachment(struct lease_table *table, const struct stored_attachment *attachment)
 {
     if (attachment->type == ATTACHMENT_CHECKPOINT) {
-        checkpoints_put(&table->checkpoints, attachment->kind, attachment->election, attachment->text,
-                        (struct wall){(int64_t)attachment->stamp});
+        checkpoints_put(&table->checkpoints, attachment->kind, attachment->election, attachment->text);
         return;
     }
     struct table_entry *lease = index_find(table, attachment->kind, attachment->election);

@@ -147,9 +147,17 @@ static bool has_too_many_vacant(const struct lease_table *table)
            (table->n_vacant > 1 && table->vacant_bytes > table->vacant_bytes_max);
 }
 
+static bool is_kept(const struct table_entry *lease)
+{
+    return lease->extras != NULL && lease->extras->keeps_options;
+}
+
 void index_remove_vacant(struct lease_table *table, struct table_entry *lease)
 {
     assert(!lease->active);
+    if (is_kept(lease)) {
+        return;
+    }
     if (lease->newer != NULL) {
         lease->newer->older = lease->older;
     } else {
@@ -171,6 +179,9 @@ void index_remove_vacant(struct lease_table *table, struct table_entry *lease)
 void index_add_vacant(struct lease_table *table, struct table_entry *lease)
 {
     assert(!lease->active);
+    if (is_kept(lease)) {
+        return;
+    }
     lease->newer = NULL;
     lease->older = table->vacant_newest;
     if (lease->older != NULL) {

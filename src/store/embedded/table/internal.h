@@ -45,6 +45,8 @@ struct table_kind {
 struct table_extras {
     struct election_history history;
     struct election_options options;
+    /* OP_SET_OPTIONS has set them, so the election is never evicted. Changes only outside the vacant list. */
+    bool keeps_options;
     struct buf metadata; /* the current leader's metadata */
     /* The end of the lock delay. Until then, only the last leader can be elected. */
     struct mono locked_until;
@@ -108,6 +110,8 @@ struct lease_table {
     /* NULL while the store can write. Otherwise, the error message for requests that need a write. */
     const char *frozen_reason;
     struct checkpoints checkpoints;
+    struct checkpoints
+        kept_options; /* a copy of the options that OP_SET_OPTIONS has set, ordered for lists */
     struct lease_table_hooks hooks;
 };
 
@@ -158,8 +162,7 @@ void lease_table_list(const struct lease_table *table, struct mono now, struct e
 /* Replaces the metadata of an entry that is not on the vacant list. An empty text deletes it. */
 void attachments_set_metadata(struct lease_table *table, struct table_entry *lease, struct str text);
 
-enum err attachments_set_checkpoint(struct lease_table *table, struct election_request *request,
-                                    struct wall now);
+enum err attachments_set_checkpoint(struct lease_table *table, struct election_request *request);
 
 /* --- index.c --- */
 

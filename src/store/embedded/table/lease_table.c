@@ -33,6 +33,7 @@ struct lease_table *lease_table_new(const struct lease_table_options *options)
     map_init(&table->kinds);
     wheel_init(&table->wheel, options->now);
     checkpoints_init(&table->checkpoints, options->seed);
+    checkpoints_init(&table->kept_options, options->seed);
     table->seed = options->seed;
     table->vacant_kept = options->vacant_kept;
     table->vacant_bytes_max = options->vacant_bytes > 0 ? options->vacant_bytes : SIZE_MAX;
@@ -70,6 +71,7 @@ void lease_table_free(struct lease_table *table)
     map_fini(&table->leases);
     map_fini(&table->kinds);
     checkpoints_fini(&table->checkpoints);
+    checkpoints_fini(&table->kept_options);
     mem_free(table);
 }
 
@@ -125,6 +127,7 @@ static void report_options(struct lease_table *table, const struct table_entry *
             .leader = lease_leader(lease),
             .options = lease->extras->options,
             .locked_until = lease->extras->locked_until,
+            .is_kept = lease->extras->keeps_options,
         };
         table->hooks.put_options(table->hooks.arg, &stored);
     }
@@ -592,6 +595,8 @@ static void decide_set_options(struct table_decision *d)
             mono_add_ms(extras->locked_until, request->options.lock_delay_ms - extras->options.lock_delay_ms);
     }
     extras->options = request->options;
+    extras->keeps_options = election_options_are_set(&request->options);
+    checkpoints_put_options(&d->table->kept_options, request->kind, request->election, &request->options);
     d->outcome->changed = true;
     report_options(d->table, d->lease);
     if (!d->lease->active) {
@@ -607,7 +612,7 @@ static void decide_set_options(struct table_decision *d)
 static void decide_set_checkpoint(struct table_decision *d)
 {
     if (require_leader(d) && require_writable(d)) {
-        d->request->err = attachments_set_checkpoint(d->table, d->request, d->now.wall);
+        d->request->err = attachments_set_checkpoint(d->table, d->request);
         d->outcome->changed = d->request->err == EA_OK;
     }
     /*
@@ -726,8 +731,12 @@ void lease_table_restore_options(struct lease_table *table, const struct stored_
 {
     struct table_entry *lease = index_find(table, stored->kind, stored->election);
     assert(election_options_are_set(&stored->options));
+    if (stored->is_kept) {
+        checkpoints_put_options(&table->kept_options, stored->kind, stored->election, &stored->options);
+    }
     if (is_active(lease)) {
         extras_get(lease)->options = stored->options;
+        lease->extras->keeps_options = stored->is_kept;
     } else if (lease == NULL) {
         /*
          * The stored name of the last leader is written when a lock delay starts, but not at every leader
@@ -736,6 +745,7 @@ void lease_table_restore_options(struct lease_table *table, const struct stored_
         bool is_delayed = stored->locked_until.us != 0;
         lease = add_leaderless(table, stored->kind, stored->election, is_delayed ? stored->leader : STR(""));
         extras_get(lease)->options = stored->options;
+        lease->extras->keeps_options = stored->is_kept;
         lease->extras->locked_until = stored->locked_until;
         index_add_vacant(table, lease);
     }

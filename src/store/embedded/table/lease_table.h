@@ -41,6 +41,7 @@ struct stored_election_options {
     struct str leader; /* The last leader, which is exempt from the lock delay. */
     struct election_options options;
     struct mono locked_until; /* The end of the lock delay, or 0 if there is none. */
+    bool is_kept;             /* OP_SET_OPTIONS has set them. */
 };
 
 /* Leader metadata or a checkpoint. Both are texts that are stored with an election and survive a restart. */
@@ -48,11 +49,7 @@ struct stored_attachment {
     enum attachment_type { ATTACHMENT_METADATA = 1, ATTACHMENT_CHECKPOINT } type;
     struct str kind;
     struct str election;
-    /*
-     * For metadata, the fencing token of its lease. For a checkpoint, the time of the write in microseconds
-     * since 1970.
-     */
-    uint64_t stamp;
+    uint64_t stamp;  /* For metadata, the fencing token of its lease. */
     struct str text; /* Empty if the attachment was deleted. */
 };
 

@@ -31,7 +31,7 @@ static bool page_add(struct table_entry *lease, void *arg)
 static void list_checkpoints(const struct lease_table *table, struct mono now,
                              struct election_request *request)
 {
-    checkpoints_list(&table->checkpoints, request);
+    checkpoints_list(&table->checkpoints, &table->kept_options, request);
     for (size_t i = 0; i < request->list.n; i++) {
         struct election_leader *row = &request->list.leaders[i];
         const struct table_entry *lease = index_find(table, row->kind, row->election);

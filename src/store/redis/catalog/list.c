@@ -149,12 +149,13 @@ static void collect_checkpoints(struct redis_list *list)
     const struct election_list *names = &list->names.list;
     for (size_t i = 0; i < list->n_reads; i++) {
         const struct election_request *read = &list->reads[i].request;
-        if (read->err == EA_OK) {
+        if (read->err == EA_OK || read->err == EA_NOT_FOUND) {
             list->leaders[list->n_leaders++] = (struct election_leader){.kind = read->kind,
                                                                         .election = read->election,
                                                                         .leader = read->lease.leader,
-                                                                        .checkpoint = read->info.checkpoint};
-        } else if (read->err != EA_NOT_FOUND && list->err == EA_OK) {
+                                                                        .checkpoint = read->info.checkpoint,
+                                                                        .options = read->info.options};
+        } else if (list->err == EA_OK) {
             list->err = read->err;
             list->reason = read->reason;
         }
@@ -184,7 +185,10 @@ static bool read_checkpoints(struct redis_list *list)
 {
     const struct election_request *request = list->request;
     size_t wanted = (size_t)request->page_size + 1 - list->n_leaders;
-    list->names = (struct election_request){.after = list->after,
+    list->names = (struct election_request){.kind = request->kind,
+                                            .prefix = request->prefix,
+                                            .is_complete = request->is_complete,
+                                            .after = list->after,
                                             .page_size = (uint32_t)(wanted < READS_MAX ? wanted : READS_MAX),
                                             .deadline = request->deadline,
                                             .arena = request->arena};
@@ -201,6 +205,7 @@ static bool read_checkpoints(struct redis_list *list)
             .kind = list->names.list.leaders[i].kind,
             .election = list->names.list.leaders[i].election,
             .is_for_listing = true,
+            .is_complete = request->is_complete,
             .start = loop_now(list->worker->loop),
             .deadline = request->deadline,
             .arena = request->arena,

@@ -7,9 +7,12 @@ static bool parse(struct str value, struct stored_checkpoint *out)
     struct str token;
     struct str sequence;
     out->text = value;
-    return str_split(&out->text, ' ', &token) && str_to_u64(token, &out->token) &&
-           str_split(&out->text, ' ', &sequence) && str_to_u64(sequence, &out->sequence) &&
-           out->text.n <= CHECKPOINT_BYTES_MAX && str_is_utf8(out->text);
+    bool has_version = str_split(&out->text, ' ', &token) && str_to_u64(token, &out->token) &&
+                       str_split(&out->text, ' ', &sequence) && str_to_u64(sequence, &out->sequence);
+    if (str_eq(out->text, STR(CHECKPOINT_REMOVED))) {
+        out->text = STR("");
+    }
+    return has_version && out->text.n <= CHECKPOINT_BYTES_MAX && str_is_utf8(out->text);
 }
 
 void checkpoint_read_add(struct checkpoint_read *read, struct str value, struct arena *arena)

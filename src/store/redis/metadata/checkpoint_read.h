@@ -7,6 +7,12 @@
 #include "base/arena.h"
 #include "base/str.h"
 
+/*
+ * The stored text of a removed checkpoint. It is not UTF-8, so releases up to 1.1 ignore the value. They would
+ * return an empty text, which the libraries reject.
+ */
+#define CHECKPOINT_REMOVED "\xfe"
+
 struct stored_checkpoint {
     /*
      * The fencing token of the leader that wrote the checkpoint, or 0 if there is no checkpoint. The value

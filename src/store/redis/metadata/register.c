@@ -36,17 +36,38 @@ struct register_operation {
     struct str leader;
     struct checkpoint_read checkpoint;
     struct stored_options options;
+    struct stored_options listed_options; /* the operator's, for a row of a complete list */
 };
+
+static struct str key_of(const struct register_operation *op, enum redis_key which, char *out)
+{
+    return redis_key_str(&op->group->worker->store->deployment.keys, which, op->request->kind,
+                         op->request->election, out);
+}
+
+static struct str text_of(const struct resp_value *value)
+{
+    return value->type == RESP_STRING ? value->str : STR("");
+}
+
+static void add_options(struct stored_options *merged, const struct resp_value *value)
+{
+    struct stored_options options;
+    if (stored_options_read(text_of(value), &options)) {
+        stored_options_merge(merged, &options);
+    }
+}
 
 static void on_reply(void *user, const struct resp_value *value)
 {
     struct register_operation *op = user;
-    struct stored_options options;
-    struct str text = value->type == RESP_STRING ? value->str : STR("");
-    if (op->request->op != OP_SET_OPTIONS) {
-        checkpoint_read_add(&op->checkpoint, text, op->request->arena);
-    } else if (stored_options_read(text, &options)) {
-        stored_options_merge(&op->options, &options);
+    if (op->request->op == OP_SET_OPTIONS) {
+        add_options(&op->options, value);
+    } else if (value->type == RESP_ARRAY && value->n == 2) { /* from listed.lua */
+        checkpoint_read_add(&op->checkpoint, text_of(&value->items[0]), op->request->arena);
+        add_options(&op->listed_options, &value->items[1]);
+    } else {
+        checkpoint_read_add(&op->checkpoint, text_of(value), op->request->arena);
     }
 }
 
@@ -59,12 +80,14 @@ static void finish(void *user, const char *failure)
         return;
     }
     redis_options_remember(op->group->worker, redis_hash(request->kind, request->election), &op->options);
-    bool missing = request->op == OP_GET_CHECKPOINT && op->checkpoint.newest.token == 0;
+    /* A removed checkpoint keeps its version, so that no node's older copy can return. */
+    bool missing = request->op == OP_GET_CHECKPOINT && op->checkpoint.newest.text.n == 0;
     election_request_clear(request, missing ? EA_NOT_FOUND : EA_OK, STR(""));
     request->info.checkpoint = op->checkpoint.newest.text;
     if (request->op == OP_GET_CHECKPOINT) {
-        /* Return the leader too, because catalog/list.c shows it next to each checkpoint. */
+        /* Return these too, because catalog/list.c shows them next to each checkpoint. */
         request->lease.leader = op->leader;
+        request->info.options = op->listed_options.options;
     }
     request->done(request);
 }
@@ -99,11 +122,11 @@ static void write_checkpoint(struct register_operation *op)
         *checkpoint =
             (struct stored_checkpoint){token, checkpoint->sequence + random_step(op), request->checkpoint};
         command[2] = STR("2");
-        command[n++] = redis_key_str(&op->group->worker->store->deployment.keys, REDIS_KEY_GRANT,
-                                     request->kind, request->election, grant);
+        command[n++] = key_of(op, REDIS_KEY_GRANT, grant);
     }
+    struct str text = checkpoint->text.n > 0 ? checkpoint->text : STR(CHECKPOINT_REMOVED);
     command[n++] = arena_format(request->arena, "%" PRIu64 " %" PRIu64 " %.*s", checkpoint->token,
-                                checkpoint->sequence, STR_ARG(checkpoint->text));
+                                checkpoint->sequence, STR_ARG(text));
     if (request->op == OP_SET_CHECKPOINT) {
         command[n++] = arena_format(request->arena, "%" PRIu64, op->lease.lease.token);
     }
@@ -113,6 +136,7 @@ static void write_checkpoint(struct register_operation *op)
 static void write_options(struct register_operation *op)
 {
     char text[OPTIONS_CACHE_TEXT_BYTES];
+    char checkpoint[REDIS_KEY_BYTES_MAX];
     struct loop *loop = op->group->worker->loop;
     /*
      * `since` is the time at which the options were set, and nodes keep the options with the earliest time.
@@ -126,8 +150,9 @@ static void write_options(struct register_operation *op)
     }
     since -= since > UINT32_MAX ? random_step(op) : 1;
     size_t n = stored_options_write(&(struct stored_options){since, op->request->options}, text);
-    write_register(op, RESP_ARGV(STR("EVAL"), redis_script_source(REDIS_SCRIPT_OPTIONS), STR("1"), op->key,
-                                 str_from(text, n), STR("1")));
+    write_register(op, RESP_ARGV(STR("EVAL"), redis_script_source(REDIS_SCRIPT_OPTIONS), STR("2"), op->key,
+                                 key_of(op, REDIS_KEY_CHECKPOINT, checkpoint), str_from(text, n), STR("1"),
+                                 STR("0 0 " CHECKPOINT_REMOVED)));
 }
 
 static void on_register_read(void *user, const char *failure)
@@ -167,9 +192,15 @@ static void on_lease_read(struct election_request *lease)
                                             .reply = on_reply,
                                             .done = on_register_read,
                                             .user = op};
-        broadcast_send(&broadcast, request->op == OP_SET_OPTIONS
-                                       ? RESP_ARGV(STR("HGET"), op->key, STR("options"))
-                                       : RESP_ARGV(STR("GET"), op->key));
+        char meta[REDIS_KEY_BYTES_MAX];
+        if (request->op == OP_SET_OPTIONS) {
+            broadcast_send(&broadcast, RESP_ARGV(STR("HGET"), op->key, STR("options")));
+        } else if (request->is_complete) {
+            broadcast_send(&broadcast, RESP_ARGV(STR("EVAL"), redis_script_source(REDIS_SCRIPT_LISTED),
+                                                 STR("2"), op->key, key_of(op, REDIS_KEY_META, meta)));
+        } else {
+            broadcast_send(&broadcast, RESP_ARGV(STR("GET"), op->key));
+        }
     }
 }
 
@@ -178,10 +209,9 @@ void redis_register_submit(struct redis_group *group, struct election_request *r
     struct register_operation *op = arena_zalloc(request->arena, sizeof *op);
     char *key = arena_alloc(request->arena, REDIS_KEY_BYTES_MAX);
     enum redis_key which = request->op == OP_SET_OPTIONS ? REDIS_KEY_META : REDIS_KEY_CHECKPOINT;
-    op->key =
-        redis_key_str(&group->worker->store->deployment.keys, which, request->kind, request->election, key);
     op->request = request;
     op->group = group;
+    op->key = key_of(op, which, key);
     op->lease = (struct election_request){
         .op = OP_GET,
         .kind = request->kind,

@@ -339,17 +339,14 @@ static void an_evicted_record_is_kept_until_its_lock_delay_ends(void **state)
     assert_int_equal(mono_sub(retention_due(&entry), rig->now), 2 * US_PER_S);
 }
 
-static void a_job_record_is_kept_longer_than_a_checkpoint(void **state)
+static void a_checkpoint_is_kept_forever(void **state)
 {
-    const int64_t day_us = INT64_C(86400) * US_PER_S;
     struct rig *rig = *state;
     miss_changes_until_an_expiry(rig, 0);
     struct cas_store store = {.backend = &(struct cas_backend){.remove = never_called}};
     struct cas_entry entry = {.store = &store, .view = rig->view};
     entry.view.record.checkpoint = STR("42");
-    assert_int_equal(mono_sub(retention_due(&entry), entry.view.written), 36 * day_us);
-    entry.view.record.checkpoint = STR("{\"job\":{\"due_at\":\"T\"}}");
-    assert_int_equal(mono_sub(retention_due(&entry), entry.view.written), 401 * day_us);
+    assert_int_equal(retention_due(&entry).us, MONO_NEVER.us);
 }
 
 #define RIG_TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
@@ -372,7 +369,7 @@ int main(void)
         RIG_TEST(a_lost_answer_is_found_in_the_lease),
         RIG_TEST(options_are_written_with_the_first_grant_that_names_any),
         RIG_TEST(after_an_expiry_only_the_lost_leader_is_elected_for_a_while),
-        RIG_TEST(a_job_record_is_kept_longer_than_a_checkpoint),
+        RIG_TEST(a_checkpoint_is_kept_forever),
         RIG_TEST(an_evicted_record_is_kept_until_its_lock_delay_ends),
         RIG_TEST(the_lock_delay_includes_renewals_that_were_missed),
         RIG_TEST(an_earlier_leader_is_not_exempt_from_the_lock_delay_of_a_missed_lease),

@@ -37,7 +37,7 @@ end
 local function notice(display, at, e, action, token, leader, ago, priority)
   e.meta_key, e.candidates_key = KEYS[display], KEYS[display + 1]
   local channel, kind, election, wall, term = unpack(ARGV, at, at + 4)
-  local known = try('HMGET', e.meta_key, 'n', 'options')
+  local known = try('HMGET', e.meta_key, 'n', 'options', 'kept')
   if known.err then -- it is no hash
     return
   end
@@ -72,7 +72,11 @@ local function notice(display, at, e, action, token, leader, ago, priority)
   else
     try('HSET', e.meta_key, 'n', text(n), unpack(fields))
   end
-  try('PEXPIRE', e.meta_key, text(WEEK + (tonumber(term) or 0)))
+  if known[3] then -- see options.lua
+    try('PERSIST', e.meta_key)
+  else
+    try('PEXPIRE', e.meta_key, text(WEEK + (tonumber(term) or 0)))
+  end
   local name, database = string.match(channel, '^(.*)\t(%d+)$')
   if name then -- see schema/channel.h
     channel = name

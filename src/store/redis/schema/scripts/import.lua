@@ -27,8 +27,8 @@ local function import_fields(stored)
     local is_wanted
     if key_type == 'node' then -- its other fields describe the node itself
       is_wanted = (field == 'id' or string.find(field, '^status ')) and is_higher(value, kept[field])
-    elseif field == 'options' then -- the lowest version applies
-      is_wanted = not kept.options or version(value) < version(kept.options)
+    elseif field == 'options' or field == 'kept' then -- the lowest version applies
+      is_wanted = not kept[field] or version(value) < version(kept[field])
     elseif field == 'metadata' then
       is_wanted = is_higher(value, kept.metadata)
     else
@@ -54,7 +54,9 @@ elseif key_type == 'fence' and not stored and ttl > 0 then
   -- from a failed claim, and would then block the repair of the active lease.
   call('SET', key, '1', 'PX', ARGV[2])
 end
-if (key_type == 'meta' or key_type == 'fence') and ttl > 0 and call('PTTL', key) < ttl then
+if key_type == 'meta' and call('HGET', key, 'kept') then -- see options.lua
+  call('PERSIST', key)
+elseif (key_type == 'meta' or key_type == 'fence') and ttl > 0 and call('PTTL', key) < ttl then
   call('PEXPIRE', key, ARGV[2])
 end
 return 1

@@ -5,7 +5,7 @@ if holder == ARGV[1] and (ARGV[2] == '0' or ARGV[2] == token) then
   local value = token .. ' ' .. holder .. '\t' .. ARGV[3]
   if call('HGET', KEYS[2], 'metadata') ~= value then
     call('HSET', KEYS[2], 'metadata', value)
-    if call('PTTL', KEYS[2]) < 0 then
+    if call('PTTL', KEYS[2]) < 0 and not call('HGET', KEYS[2], 'kept') then
       call('PEXPIRE', KEYS[2], '604800000')
     end
   end

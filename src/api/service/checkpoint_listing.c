@@ -1,0 +1,165 @@
+#include "api/service/checkpoint_listing.h"
+
+#include "api/access/authorize.h"
+#include "api/codec/page_token.h"
+#include "api/codec/pb.h"
+#include "api/service/election.h"
+#include "api/service/handlers.h"
+#include "base/mem.h"
+#include "core/checkpoint_page.h"
+
+#define READ_SIZE 500
+
+struct checkpoint_listing {
+    struct api_call *call;
+    struct listing_query query;
+    struct election_request request;
+    struct arena scratch; /* Holds one page of checkpoints from the store. Reset after each read. */
+    struct loop_task next;
+    size_t page_size;
+    struct str last; /* The page cursor of the last entry in `page`. */
+    struct listing_page page;
+};
+
+/*
+ * Adds the rows in `list` to the response. Returns true if the response is ready to send, or false if more
+ * checkpoints must be read.
+ *
+ * The next page token contains an election's name. It is built from the last entry in the response, so it
+ * reveals only an election that the caller has permission to observe.
+ */
+static bool add_rows(struct checkpoint_listing *listing, const struct election_list *list)
+{
+    struct api_call *call = listing->call;
+    struct listing_page *page = &listing->page;
+    for (size_t i = 0; i < list->n; i++) {
+        const struct election_leader *row = &list->leaders[i];
+        bool is_visible = checkpoint_page_row_has_data(row) && authorize_view(call, row->kind, row->election);
+        void *entry = is_visible ? listing->query.new_entry(call, row) : NULL;
+        if (entry == NULL) {
+            continue;
+        }
+        if (page->n == listing->page_size) {
+            page->next_token = page_token_of(listing->last, call->arena);
+            return true;
+        }
+        page->entries[page->n++] = entry;
+        listing->last = checkpoint_page_cursor(row, call->arena);
+    }
+    return !list->more;
+}
+
+static void read_page(struct checkpoint_listing *listing)
+{
+    struct api_worker *worker = listing->call->worker;
+    struct election_request *request = &listing->request;
+    request->start = loop_now(worker->loop);
+    request->deadline = mono_min(listing->call->deadline,
+                                 mono_add_ms(request->start, worker->api->options.operation_timeout_ms));
+    admission_submit(worker, ADMISSION_UNARY, listing->call, request);
+}
+
+static void take_page(struct loop *loop, struct loop_task *task)
+{
+    struct checkpoint_listing *listing = CONTAINER_OF(task, struct checkpoint_listing, next);
+    struct api_call *call = listing->call;
+    struct election_request *request = &listing->request;
+    if (request->err != EA_OK) {
+        struct str message = election_store_error(call, request);
+        arena_reset(&listing->scratch);
+        call_fail(call, request->err, message);
+    } else if (add_rows(listing, &request->list) || call->gone) {
+        arena_reset(&listing->scratch);
+        listing->query.respond(call, &listing->page);
+    } else {
+        request->after = checkpoint_page_cursor(&request->list.leaders[request->list.n - 1], call->arena);
+        arena_reset(&listing->scratch);
+        read_page(listing);
+    }
+}
+
+/* Defers the processing of a page to the next loop iteration, so that a long list does not delay renewals. */
+static void on_page(struct election_request *request)
+{
+    struct checkpoint_listing *listing = request->user;
+    request->reason = arena_str(&listing->scratch, request->reason);
+    loop_at_start(listing->call->worker->loop, &listing->next);
+}
+
+static enum err check_query(const struct listing_query *query, struct str after, struct error *error)
+{
+    if (after.n > 0 && memchr(after.p, '/', after.n) == NULL) {
+        return error_set(error, EA_INVALID, "page_token: must be the next_page_token of a previous response");
+    }
+    if (query->prefix.n > NAME_BYTES_MAX) {
+        return error_set(error, EA_INVALID, "prefix: must be at most %d bytes, got %zu", NAME_BYTES_MAX,
+                         query->prefix.n);
+    }
+    enum err err = range_check("page_size", query->page_size, 0, PAGE_SIZE_MAX, error);
+    return err == EA_OK && query->kind.n > 0 ? name_check_kind(query->kind, error) : err;
+}
+
+void checkpoint_listing_start(struct api_call *call, const struct listing_query *query)
+{
+    struct error error = ERROR_NONE;
+    struct str after = page_token_name(query->page_token, call->arena);
+    if (check_query(query, after, &error) != EA_OK) {
+        call_fail(call, error.code, str_of(error.text));
+        return;
+    }
+    struct checkpoint_listing *listing = arena_zalloc(call->arena, sizeof *listing);
+    listing->call = call;
+    listing->query = *query;
+    listing->next.run = take_page;
+    listing->page_size = query->page_size > 0 ? (size_t)query->page_size : PAGE_SIZE_DEFAULT;
+    listing->page.entries = arena_alloc(call->arena, listing->page_size * sizeof *listing->page.entries);
+    listing->page.next_token = STR("");
+    arena_init(&listing->scratch, NULL, 0);
+    listing->request = (struct election_request){.op = OP_LIST_CHECKPOINTS,
+                                                 .kind = query->kind,
+                                                 .prefix = query->prefix,
+                                                 .is_complete = query->is_complete,
+                                                 .after = after,
+                                                 .page_size = READ_SIZE,
+                                                 .arena = &listing->scratch,
+                                                 .done = on_page,
+                                                 .user = listing};
+    read_page(listing);
+}
+
+/* --- ListCheckpoints --- */
+
+static void *new_checkpoint(const struct api_call *call, const struct election_leader *row)
+{
+    PB(ListedCheckpoint) *out = arena_alloc(call->arena, sizeof *out);
+    *out = (PB(ListedCheckpoint))GRPC__ELECTION_AGENT__V1__LISTED_CHECKPOINT__INIT;
+    out->kind = call_text(call, row->kind);
+    out->election = call_text(call, row->election);
+    out->leader = call_text(call, row->leader);
+    out->value = call_text(call, row->checkpoint);
+    out->fail_back_delay = row->options.fail_back_delay_ms;
+    out->min_tenure = row->options.min_tenure_ms;
+    out->lock_delay = row->options.lock_delay_ms;
+    return out;
+}
+
+static void respond(struct api_call *call, const struct listing_page *page)
+{
+    PB(Checkpoints) checkpoints = GRPC__ELECTION_AGENT__V1__CHECKPOINTS__INIT;
+    checkpoints.checkpoints = (PB(ListedCheckpoint) **)page->entries;
+    checkpoints.n_checkpoints = page->n;
+    checkpoints.next_page_token = call_text(call, page->next_token);
+    call_respond(call, &checkpoints.base);
+}
+
+void checkpoint_listing_get(struct api_call *call)
+{
+    const PB(ListCheckpointsRequest) *in = (const void *)call->request;
+    checkpoint_listing_start(call, &(struct listing_query){.page_size = in->page_size,
+                                                           .page_token = str_of(in->page_token),
+                                                           .kind = str_of(in->kind),
+                                                           .prefix = str_of(in->prefix),
+                                                           .is_complete = in->complete,
+                                                           .new_entry = new_checkpoint,
+                                                           .respond = respond});
+}
