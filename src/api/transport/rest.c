@@ -289,8 +289,8 @@ static enum err read_request(struct api_call *call, const struct rest_route *rou
     /*
      * Some proxies drop the body of a DELETE, so a request without a body may pass its fields in the query.
      */
-    bool is_complete =
-        call->method->verb == HTTP_METHOD_GET || (ex->body.n == 0 && fields_set != route->from_path);
+    bool has_fields = fields_set != route->from_path || call->method->id == METHOD_DELETE_CHECKPOINT;
+    bool is_complete = call->method->verb == HTTP_METHOD_GET || (ex->body.n == 0 && has_fields);
     if (err == EA_OK && !is_complete) {
         err = json_decode(request, ex->body, &fields_set, call->arena, error);
     }
