@@ -93,7 +93,13 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
     if (err != EA_OK && err != EA_NOT_FOUND) {
         return err;
     }
-    (void)job_record_parse(str_of(err == EA_OK ? reason : ""), record);
+    if (!job_record_parse(str_of(err == EA_OK ? reason : ""), record) && err == EA_OK) {
+        (void)snprintf(reason, ELECTION_TEXT_BYTES,
+                       "the checkpoint of \"%s\" is not a job record; use another name, or remove it with "
+                       "electctl checkpoints delete",
+                       run->election);
+        return EA_CORRUPT;
+    }
     attempt->was_listed = attempt->was_listed || !record->forgotten;
     if (is_same_attempt(&record->attempt, &attempt->begun) ||
         is_same_attempt(&record->attempt, &attempt->unstarted)) {

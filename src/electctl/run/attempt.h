@@ -23,7 +23,8 @@ struct run_attempt {
 
 /*
  * Reads the job's record and sets attempt->decision. Logs a message if the decision is to skip the run. Logs
- * the decision's warnings, unless an earlier call has logged warnings. Blocks for up to 3 seconds.
+ * the decision's warnings, unless an earlier call has logged warnings. Blocks for up to 3 seconds. Fails with
+ * EA_CORRUPT if the checkpoint is not a job record.
  */
 enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
 
