@@ -3,6 +3,7 @@ package election
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -42,6 +43,34 @@ func TestLocalElectionsTakeTurnsAndShareTheCheckpoint(t *testing.T) {
 		t.Errorf("got the checkpoint %q, and token %d after %d", text, next.FencingToken(), old.FencingToken())
 	}
 	succeed(t, third.Status().LastError)
+}
+
+func TestARetiredJobRecordIsNotACheckpoint(t *testing.T) {
+	table := fromJSON[struct {
+		Warning string
+		Reads   []struct {
+			Stored  string
+			Ignored bool
+		}
+	}](vectors("checkpoints.json"))
+	var output strings.Builder
+	ctx, leases, opts := context.Background(), make(chan *Lease, 1), localOptions
+	opts.Logger = slog.New(slog.NewTextHandler(&output, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	e := must(New(t.Name(), opts))
+	defer func() { succeed(t, e.Close()) }()
+	succeed(t, e.Supervise(func(_ context.Context, lease *Lease) error { leases <- lease; return nil }, nil))
+	lease := <-leases
+	for _, row := range nonEmpty(t, table.Reads) {
+		succeed(t, lease.WriteCheckpoint(ctx, row.Stored))
+		output.Reset()
+		want := row.Stored
+		if row.Ignored {
+			want = ""
+		}
+		if got := must(lease.ReadCheckpoint(ctx)); got != want || strings.Contains(output.String(), table.Warning) != row.Ignored {
+			t.Errorf("%+v: got %q and the log %q", row, got, output.String())
+		}
+	}
 }
 
 func TestOneLocalMemberOwnsEveryShard(t *testing.T) {

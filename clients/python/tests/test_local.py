@@ -13,6 +13,7 @@ from pathlib import Path
 from queue import Queue
 
 import pytest
+import vectors
 
 from election_agent import AsyncElection, AsyncShards, ConfigError, Election, Jobs, Lease, Shards
 
@@ -55,6 +56,19 @@ def test_elections_with_one_name_take_turns_and_share_the_checkpoint() -> None:
         new = leases.get(timeout=TIMEOUT)
         assert new.fencing_token > old.fencing_token and new.read_checkpoint() == "first"
         assert third.status().last_error is None
+
+
+def test_a_retired_job_record_is_not_a_checkpoint(caplog: pytest.LogCaptureFixture) -> None:
+    table = vectors.load("checkpoints.json")
+    leases: Queue[Lease] = Queue()
+    with Election("retired") as election:
+        election.supervise(leases.put)
+        lease = leases.get(timeout=TIMEOUT)
+        for row in table["reads"]:
+            lease.write_checkpoint(row["stored"])
+            caplog.clear()
+            assert lease.read_checkpoint() == (None if row["ignored"] else row["stored"])
+            assert (table["warning"] in caplog.text) == row["ignored"]
 
 
 def test_asyncio_elections_with_one_name_take_turns() -> None:

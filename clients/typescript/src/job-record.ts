@@ -195,6 +195,14 @@ function attemptOf(job: Members, name: string): Attempt | undefined {
   }
 }
 
+export function isRetiredRecord(text: string): boolean {
+  try {
+    return parseRecord(text).forgotten === true
+  } catch {
+    return false
+  }
+}
+
 function parseObject(text: string): Members {
   try {
     const root: unknown = JSON.parse(text)

@@ -1,4 +1,5 @@
 import { ElectionError } from './errors.js'
+import { isRetiredRecord } from './job-record.js'
 import type { Config } from './options.js'
 import { sleepAcrossSuspend, startStopwatch, type Stopwatch } from './timing.js'
 import { guard } from './watchdog.js'
@@ -112,7 +113,13 @@ export class Lease {
    *
    * @throws UnavailableError or AuthError if every endpoint fails.
    */
-  readonly readCheckpoint = (): Promise<string | undefined> => this.#checkpoint.read()
+  readonly readCheckpoint = async (): Promise<string | undefined> => {
+    const text = await this.#checkpoint.read()
+    if (text === undefined || !this.#config || !isRetiredRecord(text)) return text
+    const message = "ignoring a retired job's record; the work starts without a checkpoint"
+    this.#config.log('warn', message)
+    return undefined
+  }
 
   /**
    * Stores 1 to 1024 bytes of text for later leaders. Also works while the work is stopping.

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 
 import { Election, Lease, Shards } from 'election-agent-client'
 import { Monitor } from '../dist/monitor.js'
@@ -23,6 +24,17 @@ test('elections with one name take turns and share the checkpoint', async (conte
   assert.ok(token > lease.fencingToken)
   assert.equal(checkpoint, 'first')
   assert.deepEqual(logged('failed'), [])
+})
+
+test('a retired job record is not a checkpoint', async ({ options, logged, own }) => {
+  const table = JSON.parse(readFileSync(new URL('../../testdata/checkpoints.json', import.meta.url)))
+  const lease = await new Promise((resolve) => own(new Election('work', options)).supervise(resolve))
+  for (const { stored, ignored } of table.reads) {
+    const warnings = logged(table.warning).length
+    await lease.writeCheckpoint(stored)
+    assert.equal(await lease.readCheckpoint(), ignored ? undefined : stored)
+    assert.equal(logged(table.warning).length - warnings, Number(ignored))
+  }
 })
 
 test('one member owns every shard', async ({ options, logged, own }) => {

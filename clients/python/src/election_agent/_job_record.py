@@ -105,6 +105,13 @@ def parse_record(text: str) -> Record:
     )
 
 
+def is_retired_record(text: str) -> bool:
+    try:
+        return parse_record(text).forgotten
+    except RecordError:
+        return False
+
+
 def format_record(record: Record) -> str:
     for text in map(_to_json, _shorter_forms(record)):
         if len(text.encode(errors="replace")) <= _RECORD_BYTES:

@@ -145,6 +145,14 @@ final class JobRecord implements Cloneable {
     return record;
   }
 
+  static boolean isRetired(String text) {
+    try {
+      return parse(text).forgotten;
+    } catch (InvalidException e) {
+      return false;
+    }
+  }
+
   private static Attempt parseAttempt(Members job, String name) {
     if (!job.values.containsKey(name)) {
       return null;

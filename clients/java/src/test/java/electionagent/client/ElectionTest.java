@@ -5,8 +5,12 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.lang.reflect.Proxy;
+import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.function.Supplier;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -34,6 +38,32 @@ final class ElectionTest {
       assertTrue(next.fencingToken() > old.fencingToken());
       assertEquals(Optional.of("first"), next.readCheckpoint());
       assertEquals(Optional.empty(), successor.status().lastError());
+    }
+  }
+
+  @Test
+  void retiredJobRecordIsNoCheckpoint() throws Exception {
+    var table = Vectors.load("checkpoints.json");
+    var leases = new LinkedBlockingQueue<Lease>();
+    List<String> messages = new CopyOnWriteArrayList<>();
+    var logger =
+        Proxy.newProxyInstance(
+            getClass().getClassLoader(),
+            new Class<?>[] {System.Logger.class},
+            (proxy, method, arguments) ->
+                !method.getName().equals("log")
+                    || messages.add(String.valueOf(((Supplier<?>) arguments[1]).get())));
+    var builder = Election.builder("retired").endpoints("local://");
+    try (var election = builder.logger((System.Logger) logger).build()) {
+      election.supervise(leases::add);
+      Lease lease = leases.take();
+      for (Vectors row : table.rows("reads")) {
+        String stored = row.string("stored");
+        lease.writeCheckpoint(stored);
+        messages.clear();
+        assertEquals(row.flag("ignored") ? null : stored, lease.readCheckpoint().orElse(null));
+        assertEquals(row.flag("ignored"), messages.toString().contains(table.string("warning")));
+      }
     }
   }
 
