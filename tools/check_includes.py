@@ -36,7 +36,7 @@ LAYERS: dict[str, list[str]] = {
     "api": ["codec", "call", "access", "transport", "observe", "service", "hold", "."],
     "client": ["failover", "."],
     "core": [".", "shards"],
-    "electctl": ["destination", "direct", "job_commands", "run", "bench", "doctor", "pause", "."],
+    "electctl": ["destination", "direct", "job_commands", "run", "bench", "doctor", "pause", "checkpoints", "."],
     "http": [".", "h1", "h2", "grpc", "client"],
     "kube": [". auth client", "pods"],
     "store/embedded": ["table", "."],

@@ -119,6 +119,7 @@ static void print_summary(const struct ctl_response *response)
     }
     standby_add_rows(&table, response);
     add_text(&table, "metadata", response_text(response, "metadata"));
+    add_text(&table, "checkpoint", response_text(response, "checkpoint"));
     add_options(&table, response);
     add_job(&table, response->json);
     output_table_print(&table, stdout);
@@ -191,10 +192,10 @@ static void add_standby(struct ctl_session *session)
 }
 
 /*
- * If the election is a scheduled job, adds the job's record to the response. The store keeps the record
- * longer than the lease and the events. A record can therefore exist even if OP_INFO returned EA_NOT_FOUND.
+ * Adds the checkpoint to the response, or the record if the election is a scheduled job. The store keeps them
+ * longer than the lease and the events. They can therefore exist even if OP_INFO returned EA_NOT_FOUND.
  */
-static void add_job_record(struct ctl_session *session)
+static void add_checkpoint(struct ctl_session *session)
 {
     struct ctl_response info = session->response;
     session->response = (struct ctl_response){.json = NULL};
@@ -210,14 +211,16 @@ static void add_job_record(struct ctl_session *session)
         return;
     }
     struct job_record record;
-    bool is_job = job_record_parse(str_of(response_text(&session->response, "value")), &record);
-    if (is_job && info.result == EA_NOT_FOUND) {
+    struct str value = str_of(response_text(&session->response, "value"));
+    if (value.n > 0 && info.result == EA_NOT_FOUND) {
         response_fini(&info);
         info.json = json_pack("{s:s,s:s,s:s}", "kind", session->kind, "election",
                               session->invocation->args[0], "leader", "");
     }
-    if (is_job) {
+    if (job_record_parse(value, &record)) {
         jobs_add_record(info.json, &record);
+    } else if (value.n > 0) {
+        (void)json_object_set_new(info.json, "checkpoint", output_json_string(value));
     }
     response_fini(&session->response);
     session->response = info;
@@ -229,7 +232,7 @@ int command_info(const struct invocation *invocation)
     session_open_read_only(&session, invocation);
     enum err err = session_submit(&session, (struct election_request){.op = OP_INFO});
     if (err == EA_OK || err == EA_NOT_FOUND) {
-        add_job_record(&session);
+        add_checkpoint(&session);
         if (session.direct != NULL) {
             add_standby(&session);
         }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "config/value.h"
+#include "electctl/checkpoints/checkpoints.h"
 #include "electctl/job_commands/jobs.h"
 
 #define COLUMNS 80
@@ -120,6 +121,8 @@ void help_write(const struct command *command, struct buf *out)
                    command->arguments, command->summary, command->name, command->example);
         if (command->run == command_jobs) {
             jobs_write_help(out);
+        } else if (command->run == command_checkpoints) {
+            checkpoints_write_help(out);
         }
         write_options("Options", command->options, "", out);
         write_options("Store options", command_accepts_store(command) ? options_store : options_none, "",

@@ -7,6 +7,7 @@ fuzz_targets = [
   ['h1', [http_dep, memstream_dep]],
   ['path', [http_dep]],
   ['agent_answer', [agent_client_dep]],
+  ['checkpoint_file', [electctl_dep]],
   ['config', [config_dep]],
   ['cpu_quota', [config_dep]],
   ['cron', [electctl_dep]],

@@ -6,7 +6,6 @@
 #include "electctl/job_commands/change.h"
 #include "electctl/job_commands/lookup.h"
 
-/* Records are kept for at least 400 days after a write, so the record outlives any pause. */
 #define PAUSE_MAX_US (CONFIG_HOUR_US * 24 * 30)
 
 struct jobs_options {

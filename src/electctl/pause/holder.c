@@ -108,6 +108,7 @@ static void on_store_result(struct election_request *request)
 }
 
 static void send_queued(struct loop *loop, struct loop_timer *timer);
+static void enqueue(struct pause_entry *entry);
 
 static void on_agent_response(struct http_request *request)
 {
@@ -120,6 +121,11 @@ static void on_agent_response(struct http_request *request)
     }
     complete(entry, &response);
     /* The client keeps few idle connections, so use this one before the next response arrives. */
+    if (entry->lease.write != NULL && entry->lease.step != PAUSE_DONE &&
+        !mono_before(loop_now(entry->holder->loop), entry->lease.due)) {
+        loop_timer_stop(entry->holder->loop, &entry->timer);
+        enqueue(entry);
+    }
     send_queued(entry->holder->loop, &entry->holder->send_timer);
 }
 
@@ -172,15 +178,22 @@ static void send_queued(struct loop *loop, struct loop_timer *timer)
     }
 }
 
+static void enqueue(struct pause_entry *entry)
+{
+    struct agent_request_fields fields;
+    (void)pause_lease_request(&entry->lease, &fields);
+    /* The requests of a write stay in one class, so that they share its connections. */
+    bool is_urgent = entry->lease.step >= PAUSE_RENEW && entry->lease.write == NULL;
+    enum pause_class class = fields.wait_ms + fields.drain_ms > 0 ? CLASS_WAITING
+                             : is_urgent                          ? CLASS_URGENT
+                                                                  : CLASS_ORDINARY;
+    list_insert(&entry->holder->queues[class].entries, &entry->link);
+}
+
 static void on_due(struct loop *loop, struct loop_timer *timer)
 {
     struct pause_entry *entry = CONTAINER_OF(timer, struct pause_entry, timer);
-    struct agent_request_fields fields;
-    (void)pause_lease_request(&entry->lease, &fields);
-    enum pause_class class = fields.wait_ms + fields.drain_ms > 0 ? CLASS_WAITING
-                             : entry->lease.step >= PAUSE_RENEW   ? CLASS_URGENT
-                                                                  : CLASS_ORDINARY;
-    list_insert(&entry->holder->queues[class].entries, &entry->link);
+    enqueue(entry);
     send_queued(loop, &entry->holder->send_timer);
 }
 

@@ -66,6 +66,9 @@ struct election_request pause_lease_request(const struct pause_lease *lease,
         request.op = OP_RENEW;
         request.term_ms = settings->term_ms;
         break;
+    case PAUSE_WRITE:
+        pause_write_request(lease->write, lease->token, &request);
+        break;
     case PAUSE_RECORD:
         request.op = OP_SET_CHECKPOINT;
         request.checkpoint = str_of(lease->checkpoint);
@@ -122,7 +125,8 @@ static void on_campaign(struct pause_lease *lease, const struct ctl_response *re
     if (is_elected) {
         lease->token = token;
         lease->valid_until = lease_valid_until(sent, lease->settings->term_ms);
-        move(lease, PAUSE_VERIFY, sent);
+        bool has_nothing_to_verify = lease->write != NULL && !lease->is_job && lease->first_drained == 0;
+        move(lease, has_nothing_to_verify ? PAUSE_WRITE : PAUSE_VERIFY, sent);
     } else if (lease->leader[0] == '\0') {
         char block[BLOCK_TEXT_BYTES];
         (void)error_set(&lease->error, EA_HELD, "%s", describe_block(response, block));
@@ -192,7 +196,25 @@ static void on_verified(struct pause_lease *lease, const struct ctl_response *re
     }
     lease->verified_token = lease->token;
     lease->first_drained = lease->last_drained = 0;
-    schedule_renewal(lease);
+    if (lease->write != NULL) {
+        move(lease, lease->expired_leader[0] == '\0' ? PAUSE_WRITE : PAUSE_RESIGN, now);
+    } else {
+        schedule_renewal(lease);
+    }
+}
+
+static void on_write(struct pause_lease *lease, const struct ctl_response *response, struct mono now)
+{
+    bool continues = pause_write_on_response(lease->write, lease->token, &lease->error,
+                                             response_text(response, "value"), now);
+    lease->error = (struct error)ERROR_NONE;
+    if (lease->write->result != PAUSE_WRITE_PENDING) {
+        move(lease, PAUSE_RESIGN, now);
+    } else if (continues) {
+        lease->due = now;
+    } else {
+        lease->step = PAUSE_CAMPAIGN; /* which renews the lease, or stops the next leader */
+    }
 }
 
 static enum err note_result(struct pause_lease *lease, const struct ctl_response *response)
@@ -240,6 +262,9 @@ void pause_lease_on_response(struct pause_lease *lease, const struct ctl_respons
         if (err == EA_OK || has_ended) {
             move(lease, PAUSE_CAMPAIGN, mono_add_ms(now, JOBS_RECLAIM_MS));
         }
+        break;
+    case PAUSE_WRITE:
+        on_write(lease, response, now);
         break;
     case PAUSE_RENEW:
         if (err == EA_OK) {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "core/names.h"
+#include "electctl/pause/write.h"
 #include "electctl/request.h"
 #include "jobs/record.h"
 
@@ -22,6 +23,7 @@ enum pause_step {
     PAUSE_DRAIN,
     PAUSE_VERIFY, /* reads the history or the job's record, to check that the work has stopped */
     PAUSE_YIELD,  /* resigns, so that a job's runner can take its lease back */
+    PAUSE_WRITE,  /* compares and writes the checkpoint, and then resigns instead of renewing */
     PAUSE_RENEW,
     PAUSE_RECORD, /* stores the end of the pause in a job's record */
     PAUSE_RESIGN,
@@ -34,7 +36,8 @@ struct pause_lease {
     char election[NAME_BYTES_MAX + 1];
     char candidate[NAME_BYTES_MAX + 1];
     bool is_job;
-    bool is_command; /* a job of `electctl run`; set by the caller */
+    bool is_command;           /* a job of `electctl run`; set by the caller */
+    struct pause_write *write; /* set by the caller that needs the lease only for this write, or NULL */
 
     enum pause_step step;
     struct mono due; /* when to send the step's request */

@@ -4,6 +4,7 @@ foreach path : [
   'bench/test_histogram',
   'bench/test_load',
   'bench/test_safety_check',
+  'checkpoints/test_checkpoint_file',
   'destination/test_destination',
   'direct/test_watch',
   'doctor/test_metrics_parser',

@@ -215,6 +215,66 @@ static void the_end_of_a_pause_is_in_the_past_on_a_slower_clock(void **state)
     assert_true(job_is_silenced(&stored, (struct wall){WALL.us + 240000000}));
 }
 
+#define READS(value)  STEP(GET_CHECKPOINT, OK, "{'value':'" value "'}")
+#define ABSENT        STEP(GET_CHECKPOINT, NOT_FOUND, "{}")
+#define WRITE(result) STEP(SET_CHECKPOINT, result, "{}")
+
+static void a_checkpoint_is_compared_and_written_under_one_lease(void **state)
+{
+    static const struct {
+        const char *expected;
+        struct scripted_step steps[10];
+        enum pause_write_result result;
+        const char *previous;
+    } rows[] = {
+        {NULL, {WON(9), READS("1"), WRITE(OK)}, PAUSE_WRITE_STORED, "1"},
+        {NULL, {WON(9), RECORD("")}, PAUSE_WRITE_IS_JOB},
+        {"1", {WON(9), READS("1"), WRITE(OK)}, PAUSE_WRITE_STORED, "1"},
+        {"1", {WON(9), READS("2")}, PAUSE_WRITE_MISMATCH, "2"},
+        {"1", {WON(9), READS("new")}, PAUSE_WRITE_MISMATCH, "new"},
+        {"1", {WON(9), ABSENT}, PAUSE_WRITE_MISMATCH, ""},
+        {"", {WON(9), ABSENT, WRITE(OK)}, PAUSE_WRITE_STORED, ""},
+        {"", {WON(9), READS("new"), WRITE(OK)}, PAUSE_WRITE_STORED, "new"},
+        {"", {WON(9), READS("2")}, PAUSE_WRITE_MISMATCH, "2"},
+        {NULL, {LOST("a", 7), WON(9), HISTORY("resigned", 7), ABSENT, WRITE(OK)}, PAUSE_WRITE_STORED, ""},
+        {NULL, {LOST("a", 7), WON(9), HISTORY("expired", 7)}, PAUSE_WRITE_PENDING, ""},
+        {"1",
+         {WON(9), STEP(GET_CHECKPOINT, UNAVAILABLE, "{}"), WON(9), READS("2")},
+         PAUSE_WRITE_MISMATCH,
+         "2"},
+        {"1", {WON(9), READS("1"), WRITE(UNAVAILABLE), WON(9), WRITE(OK)}, PAUSE_WRITE_STORED, "1"},
+        {"1",
+         {WON(9), READS("1"), WRITE(UNAVAILABLE), WON(10), READS("new"), WRITE(OK)},
+         PAUSE_WRITE_STORED,
+         "1"},
+        {"1",
+         {WON(9), READS("1"), WRITE(UNAVAILABLE), WON(10), READS("1"), WRITE(OK)},
+         PAUSE_WRITE_STORED,
+         "1"},
+        {NULL, {WON(9), READS("1"), WRITE(UNAVAILABLE), WON(10), READS("2")}, PAUSE_WRITE_FAILED, "1"},
+        {"1", {WON(9), READS("1"), WRITE(HELD), WON(10), READS("2")}, PAUSE_WRITE_MISMATCH, "2"},
+        {NULL, {WON(9), ABSENT, WRITE(FULL)}, PAUSE_WRITE_FAILED, ""},
+        {NULL, {WON(9), ABSENT, WRITE(DENIED)}, PAUSE_WRITE_FAILED, ""},
+        {NULL, {WON(9), ABSENT, WRITE(EXHAUSTED), WAIT, WON(9), WRITE(EXHAUSTED)}, PAUSE_WRITE_FAILED, ""},
+    };
+    const struct pause_settings settings = {.id = "h.00000001", .term_ms = 15000, .is_direct = true};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct pause_write write = {.value = "new", .expected = rows[i].expected, .spares_jobs = true};
+        struct pause_lease lease;
+        struct mono now = {1};
+        pause_lease_init(&lease, &settings, (struct election_name){STR("k"), STR("e")}, false);
+        lease.write = &write;
+        for (const struct scripted_step *step = rows[i].steps; step->json != NULL || step->event != 0;
+             step++) {
+            take_step(&lease, step, &now);
+        }
+        if (write.result != rows[i].result || lease.step != PAUSE_RESIGN ||
+            (rows[i].previous != NULL && strcmp(write.previous, rows[i].previous) != 0)) {
+            fail_msg("row %zu ends with result %d in step %d", i, write.result, lease.step);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -222,6 +282,7 @@ int main(void)
         cmocka_unit_test(work_may_have_run_unless_the_token_is_the_same),
         cmocka_unit_test(a_job_finishes_and_keeps_its_own_pause),
         cmocka_unit_test(a_command_is_drained_only_in_a_long_backoff),
+        cmocka_unit_test(a_checkpoint_is_compared_and_written_under_one_lease),
         cmocka_unit_test(the_end_of_a_pause_is_in_the_past_on_a_slower_clock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -202,11 +202,23 @@ static void a_late_start_is_reported_for_the_first_attempt(void **state)
     expect_mail("");
 }
 
+static void a_checkpoint_that_is_not_a_record_is_rejected(void **state)
+{
+    static const char *const texts[] = {"page-8120", "{\"page\":41}", "{\"job\":{\"schedule\":\"0 2"};
+    for (size_t i = 0; i < ARRAY_LENGTH(texts); i++) {
+        begin_first_attempt(0);
+        (void)snprintf(fixture.stored, sizeof fixture.stored, "%s", texts[i]);
+        assert_int_equal(attempt_read(&fixture.attempt, fixture.reason), EA_CORRUPT);
+        assert_non_null(strstr(fixture.reason, "not a job record"));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_result_is_written_again_once_and_a_success_for_one_term),
         cmocka_unit_test(an_own_attempt_that_never_ran_is_not_counted),
+        cmocka_unit_test(a_checkpoint_that_is_not_a_record_is_rejected),
         cmocka_unit_test(a_warning_is_printed_once),
         cmocka_unit_test(a_late_start_is_reported_for_the_first_attempt),
     };

@@ -1,0 +1,20 @@
+/* Reads and prints checkpoints for `electctl checkpoints`. Blocks on the session, on the main thread. */
+#pragma once
+
+#include "electctl/session.h"
+
+/*
+ * Returns a new array with the rows of ListCheckpoints, including options. `kind` can be NULL for all kinds. `name` is
+ * an election or a shard group, or NULL for all. On failure, returns NULL and leaves the error in session->response.
+ */
+json_t *checkpoints_list(struct ctl_session *session, const char *kind, const char *name);
+
+/* Prints the rows as a table, or as the JSON that file.h parses. */
+void checkpoints_print(json_t *rows, enum output output);
+
+/* Like output_error(), with a formatted message. */
+enum outcome checkpoints_fail(const struct invocation *invocation, enum err err, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* If standard error is a terminal, shows a line there that the next call replaces. NULL removes the line. */
+void checkpoints_progress(const char *verb, size_t count);

@@ -1,0 +1,90 @@
+/* electctl checkpoints set. */
+#include "electctl/checkpoints/checkpoints.h"
+#include "electctl/checkpoints/list.h"
+#include "electctl/checkpoints/writer.h"
+
+#define TERM_MIN_MS 1000
+#define TERM_MAX_MS 5000
+
+/* A store remembers the terms of recent leases, so a term above the leader's would lengthen a later hold-off. */
+static int32_t choose_term_ms(struct ctl_session *session, const char *election)
+{
+    (void)session_submit(session, (struct election_request){.op = OP_INFO, .election = str_of(election)});
+    int64_t ms = response_number(&session->response, "term");
+    return ms <= 0 || ms > TERM_MAX_MS ? TERM_MAX_MS : ms < TERM_MIN_MS ? TERM_MIN_MS : (int32_t)ms;
+}
+
+static void print_result(json_t *target, const char *previous, enum output output)
+{
+    if (output == OUTPUT_JSON) {
+        (void)json_object_set_new(target, "previous", output_json_string(str_of(previous)));
+        output_json(target);
+        return;
+    }
+    struct output_table table = {.columns = 2};
+    output_table_add(&table, STYLE_FAINT, "previous");
+    output_table_add(&table, previous[0] != '\0' ? STYLE_PLAIN : STYLE_FAINT,
+                     previous[0] != '\0' ? previous : "(none)");
+    output_table_add(&table, STYLE_FAINT, "checkpoint");
+    output_table_add(&table, STYLE_PLAIN, object_text(target, "value"));
+    output_table_print(&table, stdout);
+}
+
+static int replace(struct ctl_session *session, const char *election, const char *value, const char *stored)
+{
+    const struct checkpoints_options *options = session->invocation->command_options;
+    struct checkpoint_writer writer = {.session = session,
+                                       .term_ms = options->term_us > 0 ? (int32_t)(options->term_us / 1000)
+                                                                       : choose_term_ms(session, election),
+                                       .drain_ms = (int32_t)(options->drain_us / 1000),
+                                       .expected = options->expected,
+                                       .spares_jobs = true,
+                                       .mismatch_advice = ", which does not match --if"};
+    json_t *targets =
+        json_pack("[{s:s,s:s,s:s}]", "kind", session->kind, "election", election, "value", value);
+    json_t *target = json_array_get(targets, 0);
+    /* The comparison is repeated under the lease. This one spares the leader a needless stop. */
+    int status = (int)checkpoint_writer_check(&writer, target, stored);
+    status = status != 0 ? status : checkpoint_writer_run(&writer, targets);
+    if (status == 0) {
+        print_result(target, writer.previous, session->invocation->global->output);
+    }
+    json_decref(targets);
+    return status;
+}
+
+int checkpoints_set(const struct invocation *invocation)
+{
+    const struct checkpoints_options *options = invocation->command_options;
+    const char *election = invocation->args[1];
+    const char *value = invocation->args[2];
+    if (strlen(value) > CHECKPOINT_BYTES_MAX) {
+        return (int)checkpoints_fail(invocation, EA_INVALID, "value: must be at most %d bytes, got %zu",
+                                     CHECKPOINT_BYTES_MAX, strlen(value));
+    }
+    /* A script's unset variable must not turn the comparison off. */
+    if (option_source(&invocation->options[OPTIONS_COMMAND], "if") == OPTION_ARGUMENT &&
+        str_of(options->expected).n == 0) {
+        return (int)checkpoints_fail(invocation, EA_INVALID, "--if: must not be empty");
+    }
+    struct ctl_session session;
+    session_open_for(&session, invocation, 0, DIRECT_CHANGE_ALL);
+    json_t *rows = checkpoints_list(&session, session.kind, election);
+    const json_t *first = json_array_get(rows, 0); /* An election sorts before the shards of its name. */
+    int status;
+    if (rows == NULL) {
+        status = (int)output_failure(&session.response, invocation->global->output);
+    } else if (first != NULL && strcmp(object_text(first, "election"), election) != 0) {
+        status = (int)checkpoints_fail(invocation, EA_INVALID,
+                                       "\"%s\" is a shard group; specify one shard, such as \"%s\"", election,
+                                       object_text(first, "election"));
+    } else if (session.direct != NULL && first == NULL && direct_is_missing(session.direct)) {
+        status = (int)checkpoints_fail(invocation, EA_NOT_FOUND,
+                                       "store not found; check its URL and --key-prefix");
+    } else {
+        status = replace(&session, election, value, object_text(first, "value"));
+    }
+    json_decref(rows);
+    (void)session_close(&session, OUTCOME_SUCCESS);
+    return status;
+}
