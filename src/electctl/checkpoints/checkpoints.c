@@ -28,14 +28,10 @@ static int list(const struct invocation *invocation)
     enum output output = invocation->global->output;
     enum outcome outcome = OUTCOME_SUCCESS;
     struct ctl_session session;
-    session_open_for(&session, invocation, 0, DIRECT_READ_ALL);
-    json_t *rows = checkpoints_list(&session, command_selected_kind(invocation), name);
+    json_t *rows =
+        checkpoints_open(&session, invocation, DIRECT_READ_ALL, command_selected_kind(invocation), name);
     if (rows == NULL) {
         outcome = output_failure(&session.response, output);
-    } else if (json_array_size(rows) == 0 && session.direct != NULL && direct_is_missing(session.direct)) {
-        outcome =
-            checkpoints_fail(invocation, EA_NOT_FOUND,
-                             "cannot list checkpoints: store not found; check its URL and --key-prefix");
     } else if (json_array_size(rows) == 0 && name != NULL) {
         outcome = checkpoints_fail(invocation, EA_NOT_FOUND,
                                    "no election, job or shard group named \"%s\" has a checkpoint", name);

@@ -9,6 +9,13 @@
  */
 json_t *checkpoints_list(struct ctl_session *session, const char *kind, const char *name);
 
+/*
+ * Opens the session, and lists. Unlike checkpoints_list(), it fails if the store does not exist, and it creates none.
+ * The session then has the given access.
+ */
+json_t *checkpoints_open(struct ctl_session *session, const struct invocation *invocation,
+                         enum direct_access access, const char *kind, const char *name);
+
 /* Prints the rows as a table, or as the JSON that file.h parses. */
 void checkpoints_print(json_t *rows, enum output output);
 

@@ -68,8 +68,7 @@ int checkpoints_set(const struct invocation *invocation)
         return (int)checkpoints_fail(invocation, EA_INVALID, "--if: must not be empty");
     }
     struct ctl_session session;
-    session_open_for(&session, invocation, 0, DIRECT_CHANGE_ALL);
-    json_t *rows = checkpoints_list(&session, session.kind, election);
+    json_t *rows = checkpoints_open(&session, invocation, DIRECT_CHANGE_ALL, session.kind, election);
     const json_t *first = json_array_get(rows, 0); /* An election sorts before the shards of its name. */
     int status;
     if (rows == NULL) {
@@ -78,9 +77,6 @@ int checkpoints_set(const struct invocation *invocation)
         status = (int)checkpoints_fail(invocation, EA_INVALID,
                                        "\"%s\" is a shard group; specify one shard, such as \"%s\"", election,
                                        object_text(first, "election"));
-    } else if (session.direct != NULL && first == NULL && direct_is_missing(session.direct)) {
-        status = (int)checkpoints_fail(invocation, EA_NOT_FOUND,
-                                       "store not found; check its URL and --key-prefix");
     } else {
         status = replace(&session, election, value, object_text(first, "value"));
     }

@@ -93,7 +93,8 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
     if (err != EA_OK && err != EA_NOT_FOUND) {
         return err;
     }
-    if (!job_record_parse(str_of(err == EA_OK ? reason : ""), record) && err == EA_OK) {
+    struct str text = str_of(err == EA_OK ? reason : "");
+    if (!job_record_parse(text, record) && text.n > 0) {
         (void)snprintf(reason, ELECTION_TEXT_BYTES,
                        "the checkpoint of \"%s\" is not a job record; use another name, or remove it with "
                        "electctl checkpoints delete",
