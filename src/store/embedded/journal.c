@@ -11,6 +11,7 @@
 
 #include <xxhash.h>
 
+#include "base/arena.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/map.h"
@@ -146,14 +147,63 @@ bool journal_entry_parse(struct str line, struct journal_entry *out)
 
 /* --- finding the current entries --- */
 
-/* The last valid line of one election and type. */
+/* The journal's content, which is read piecewise, so that a compaction needs little memory. */
+struct journal_source {
+    int fd; /* -1 if the content is `text` */
+    struct str text;
+};
+
+/* `is_complete` is false for a last line without a newline. */
+typedef void line_visitor(void *arg, struct str line, uint64_t number, bool is_complete);
+
+/* Visits the complete lines of `text`, and returns the rest. */
+static struct str visit_complete_lines(struct str text, uint64_t *number, line_visitor *visit, void *arg)
+{
+    for (const char *end; text.n > 0 && (end = memchr(text.p, '\n', text.n)) != NULL;) {
+        size_t n = (size_t)(end - text.p);
+        visit(arg, str_from(text.p, n), ++*number, true);
+        text = str_from(end + 1, text.n - n - 1);
+    }
+    return text;
+}
+
+/* Returns 0 or an errno value. */
+static int for_each_line(const struct journal_source *source, line_visitor *visit, void *arg)
+{
+    struct buf piece = BUF_EMPTY;
+    uint64_t number = 0;
+    struct str rest = visit_complete_lines(source->text, &number, visit, arg);
+    int errnum = source->fd >= 0 && lseek(source->fd, 0, SEEK_SET) < 0 ? errno : 0;
+    for (ssize_t n = 1; source->fd >= 0 && errnum == 0 && n != 0;) {
+        n = read(source->fd, buf_reserve(&piece, READ_BYTES), READ_BYTES);
+        errnum = n < 0 && errno != EINTR ? errno : 0;
+        piece.n += n > 0 ? (size_t)n : 0;
+        rest = visit_complete_lines(buf_str(&piece), &number, visit, arg);
+        rest.p = memmove(piece.p, rest.p, rest.n);
+        piece.n = rest.n;
+    }
+    if (errnum == 0 && rest.n > 0) {
+        visit(arg, rest, number + 1, false);
+    }
+    buf_fini(&piece);
+    return errnum;
+}
+
+/* The last valid line of one election and type. They are identified by a seeded hash of 128 bits. */
 struct latest_line {
     struct map_node node;
-    struct latest_line *next; /* in file order */
-    struct str name;          /* KIND/ELECTION */
-    enum attachment_type type;
-    struct str line;
-    bool is_deletion;
+    uint64_t high_hash;
+    uint64_t number; /* 0 if the line records a deletion */
+};
+
+struct line_index {
+    struct map lines;
+    struct arena arena;
+    uint64_t seed;
+    const char *path; /* if it is not NULL, damaged lines are logged */
+    unsigned n_damaged;
+    void (*visit)(void *arg, struct str line);
+    void *arg;
 };
 
 static struct str name_of(struct str line, enum attachment_type *type)
@@ -166,59 +216,100 @@ static struct str name_of(struct str line, enum attachment_type *type)
     return name;
 }
 
-static bool is_replaced(const struct map *seen, const struct latest_line *line)
+static XXH128_hash_t hash_of(const struct line_index *index, struct str line)
 {
-    uint64_t hash = line->node.hash;
-    for (struct map_node *node = map_first(seen, hash); node != NULL; node = map_next(node, hash)) {
-        const struct latest_line *later = CONTAINER_OF(node, struct latest_line, node);
-        if (later->type == line->type && str_eq(later->name, line->name)) {
-            return true;
-        }
-    }
-    return false;
+    enum attachment_type type;
+    struct str name = name_of(line, &type);
+    return XXH3_128bits_withSeed(name.p, name.n, index->seed + type);
 }
 
-/* Returns the offset at which the last line of `text` starts. */
-static size_t last_line_start(struct str text)
+static struct latest_line *find_latest(const struct line_index *index, XXH128_hash_t hash)
 {
-    const char *newline = text.n > 0 ? memrchr(text.p, '\n', text.n) : NULL;
-    return newline != NULL ? (size_t)(newline - text.p) + 1 : 0;
+    for (struct map_node *node = map_first(&index->lines, hash.low64); node != NULL;
+         node = map_next(node, hash.low64)) {
+        struct latest_line *latest = CONTAINER_OF(node, struct latest_line, node);
+        if (latest->high_hash == hash.high64) {
+            return latest;
+        }
+    }
+    return NULL;
+}
+
+static struct str without_padding(struct str text)
+{
+    while (text.n > 0 && text.p[text.n - 1] == ' ') {
+        text.n--;
+    }
+    return text;
+}
+
+static void report_damage(struct line_index *index, struct str line, uint64_t number, bool is_complete)
+{
+    if (index->path == NULL || index->n_damaged == DAMAGED_LINES_LOGGED || matches_checksum(line) ||
+        without_padding(line).n == 0) {
+        return;
+    }
+    enum attachment_type type;
+    struct str name = name_of(line, &type);
+    name.n = name.n < KIND_BYTES_MAX + 1 + NAME_BYTES_MAX ? name.n : KIND_BYTES_MAX + 1 + NAME_BYTES_MAX;
+    if (!is_complete) { /* This is the normal result of a crash during a write. */
+        log_info("store", "skipping an incomplete last line of the options file",
+                 LOG_TEXT("file", index->path), LOG_STR("election", name));
+    } else {
+        log_warning("store",
+                    "skipping a damaged line of the options file; a checkpoint, job record or option may "
+                    "have an older value",
+                    LOG_TEXT("file", index->path), LOG_UINT("line", number), LOG_STR("election", name));
+        index->n_damaged++;
+    }
+}
+
+static void index_line(void *arg, struct str line, uint64_t number, bool is_complete)
+{
+    struct line_index *index = arg;
+    struct journal_entry entry;
+    if (!journal_entry_parse(line, &entry)) {
+        report_damage(index, line, number, is_complete);
+        return;
+    }
+    XXH128_hash_t hash = hash_of(index, line);
+    struct latest_line *latest = find_latest(index, hash);
+    if (latest == NULL) {
+        latest = arena_zalloc(&index->arena, sizeof *latest);
+        latest->high_hash = hash.high64;
+        map_add(&index->lines, &latest->node, hash.low64);
+    }
+    latest->number = election_options_are_set(&entry.options) || entry.text.n > 0 ? number : 0;
+}
+
+static void visit_if_latest(void *arg, struct str line, uint64_t number, bool is_complete)
+{
+    const struct line_index *index = arg;
+    const struct latest_line *latest = find_latest(index, hash_of(index, line));
+    if (latest != NULL && latest->number == number) {
+        index->visit(index->arg, line);
+    }
 }
 
 /*
- * Visits the last valid line of each election and type, unless it records a deletion. The search runs backward, so
- * that replaced lines, which are the majority in a busy journal, need not be parsed.
+ * Visits the last valid line of each election and type, unless it records a deletion. Damaged lines are logged
+ * unless `path` is NULL. Returns 0 or an errno value.
  */
-static void for_each_current_line(struct str text, void (*visit)(void *arg, struct str line), void *arg)
+static int for_each_current_line(const struct journal_source *source, const char *path,
+                                 void (*visit)(void *arg, struct str line), void *arg)
 {
-    struct latest_line *first = NULL;
-    struct map seen;
     struct rng rng;
-    map_init(&seen);
     rng_seed_system(&rng);
-    uint64_t seed = rng_next(&rng);
-    while (text.n > 0) {
-        size_t start = last_line_start(text);
-        struct latest_line found = {.next = first, .line = str_from(text.p + start, text.n - start)};
-        struct journal_entry entry;
-        text.n = start > 0 ? start - 1 : 0;
-        found.name = name_of(found.line, &found.type);
-        found.node.hash = str_hash(found.name, seed);
-        if (!is_replaced(&seen, &found) && journal_entry_parse(found.line, &entry)) {
-            found.is_deletion = !election_options_are_set(&entry.options) && entry.text.n == 0;
-            first = mem_dup(&found, sizeof found);
-            map_add(&seen, &first->node, found.node.hash);
-        }
+    struct line_index index = {.seed = rng_next(&rng), .path = path, .visit = visit, .arg = arg};
+    map_init(&index.lines);
+    arena_init(&index.arena, NULL, 0);
+    int errnum = for_each_line(source, index_line, &index);
+    if (errnum == 0) {
+        errnum = for_each_line(source, visit_if_latest, &index);
     }
-    map_fini(&seen);
-    while (first != NULL) {
-        struct latest_line *latest = first;
-        first = latest->next;
-        if (!latest->is_deletion) {
-            visit(arg, latest->line);
-        }
-        mem_free(latest);
-    }
+    map_fini(&index.lines);
+    arena_fini(&index.arena);
+    return errnum;
 }
 
 struct entry_visitor {
@@ -240,7 +331,8 @@ static void visit_entry(void *arg, struct str line)
 void journal_for_each_entry(struct str text, void (*visit)(void *arg, const struct journal_entry *entry),
                             void *arg)
 {
-    for_each_current_line(text, visit_entry, &(struct entry_visitor){visit, arg});
+    (void)for_each_current_line(&(struct journal_source){-1, text}, NULL, visit_entry,
+                                &(struct entry_visitor){visit, arg});
 }
 
 /* --- the file --- */
@@ -260,10 +352,11 @@ static int report_failure(struct journal *journal, const char *action)
     return errnum;
 }
 
-/* Appends the whole journal to `out`. A missing file counts as empty. Returns 0 or an errno value. */
-static int read_file(const struct journal *journal, struct buf *out)
+/* Opens the journal for reading. The descriptor is -1 if the file is missing or empty. Returns 0 or an errno value. */
+static int open_source(const struct journal *journal, struct journal_source *source, size_t *bytes)
 {
     struct stat info;
+    *source = (struct journal_source){.fd = -1};
     int fd = open(journal->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0) {
         return errno == ENOENT ? 0 : errno;
@@ -275,78 +368,62 @@ static int read_file(const struct journal *journal, struct buf *out)
         errnum = S_ISDIR(info.st_mode) ? EISDIR : EINVAL;
     } else if (info.st_size > FILE_BYTES_MAX) {
         errnum = EFBIG;
-    } else {
-        (void)buf_reserve(out, (size_t)info.st_size + READ_BYTES);
-    }
-    for (ssize_t n = 1; errnum == 0 && n != 0;) {
-        n = read(fd, buf_reserve(out, READ_BYTES), READ_BYTES);
-        errnum = n < 0 && errno != EINTR ? errno : 0;
-        out->n += n > 0 ? (size_t)n : 0;
+    } else if (info.st_size > 0) {
+        source->fd = fd;
+        *bytes = (size_t)info.st_size;
+        return 0;
     }
     (void)close(fd);
     return errnum;
 }
 
-static struct str without_padding(struct str text)
-{
-    while (text.n > 0 && text.p[text.n - 1] == ' ') {
-        text.n--;
-    }
-    return text;
-}
+struct compacted_file {
+    int fd;
+    int errnum;
+    size_t bytes;
+    struct buf pending;
+};
 
-/* Logs the lines that a compaction is about to drop because of their checksum. */
-static void report_damage(const struct journal *journal, struct str text)
+static void write_pending(struct compacted_file *file)
 {
-    uint64_t damaged = 0;
-    struct str line;
-    for (uint64_t number = 1; damaged < DAMAGED_LINES_LOGGED && str_split(&text, '\n', &line); number++) {
-        if (matches_checksum(line) || without_padding(line).n == 0) {
-            continue;
-        }
-        enum attachment_type type;
-        struct str name = name_of(line, &type);
-        name.n = name.n < KIND_BYTES_MAX + 1 + NAME_BYTES_MAX ? name.n : KIND_BYTES_MAX + 1 + NAME_BYTES_MAX;
-        if (text.p ==
-            NULL) { /* The line has no newline, which is the normal result of a crash during a write. */
-            log_info("store", "skipping an incomplete last line of the options file",
-                     LOG_TEXT("file", journal->path), LOG_STR("election", name));
-        } else {
-            log_warning("store",
-                        "skipping a damaged line of the options file; a checkpoint, job record or option may "
-                        "have an older value",
-                        LOG_TEXT("file", journal->path), LOG_UINT("line", number), LOG_STR("election", name));
-            damaged++;
-        }
+    if (file->errnum == 0 && !file_write_all(file->fd, file->pending.p, file->pending.n)) {
+        file->errnum = errno;
     }
+    file->bytes += file->pending.n;
+    buf_clear(&file->pending);
 }
 
 static void add_line(void *arg, struct str line)
 {
-    buf_add_str(arg, line);
-    buf_add_str(arg, STR("\n"));
+    struct compacted_file *file = arg;
+    buf_add_str(&file->pending, line);
+    buf_add_str(&file->pending, STR("\n"));
+    if (file->pending.n >= READ_BYTES) {
+        write_pending(file);
+    }
 }
 
 /* Replaces the journal with a new file that has only the current entries. */
-static void compact(struct journal *journal, struct str text)
+static void compact(struct journal *journal, const struct journal_source *source)
 {
     char new_path[sizeof journal->path + 8];
-    struct buf lines = BUF_EMPTY;
-    report_damage(journal, text);
-    for_each_current_line(text, add_line, &lines);
     (void)snprintf(new_path, sizeof new_path, "%s.new", journal->path);
     int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
-    if (fd >= 0 && file_write_all(fd, lines.p, lines.n) && fsync(fd) == 0 &&
-        rename(new_path, journal->path) == 0) {
+    struct compacted_file file = {.fd = fd, .errnum = fd < 0 ? errno : 0, .pending = BUF_EMPTY};
+    int errnum = for_each_current_line(source, journal->path, add_line, &file);
+    write_pending(&file);
+    buf_fini(&file.pending);
+    errno = errnum != 0 ? errnum : file.errnum;
+    if (errno == 0 && fsync(fd) == 0 && rename(new_path, journal->path) == 0) {
         if (journal->fd >= 0) {
             (void)close(journal->fd);
         }
         journal->fd = fd;
         journal->directory_synced = false;
         journal->ends_in_line = false;
-        journal->bytes = lines.n;
+        journal->bytes = file.bytes;
         journal->padded_bytes = 0;
-        journal->compacted_bytes = lines.n;
+        journal->compacted_bytes = file.bytes;
     } else {
         report_failure(journal, "compact");
         journal->compacted_bytes = journal->bytes; /* do not retry until the file has doubled again */
@@ -355,7 +432,6 @@ static void compact(struct journal *journal, struct str text)
             (void)unlink(new_path);
         }
     }
-    buf_fini(&lines);
 }
 
 static bool sync_directory_of(const char *file)
@@ -384,17 +460,19 @@ enum err journal_open(struct journal *journal, const char *directory, bool sync,
                       void (*visit)(void *arg, const struct journal_entry *entry), void *arg,
                       struct error *error)
 {
-    struct buf text = BUF_EMPTY;
+    struct journal_source source;
     *journal = (struct journal){.fd = -1, .sync = sync};
     (void)snprintf(journal->path, sizeof journal->path, "%s/leases.options", directory);
-    int errnum = read_file(journal, &text);
-    if (errnum == 0 && text.n > 0) {
-        journal->ends_in_line = text.p[text.n - 1] != '\n';
-        journal->bytes = text.n;
-        journal_for_each_entry(buf_str(&text), visit, arg);
-        compact(journal, buf_str(&text));
+    int errnum = open_source(journal, &source, &journal->bytes);
+    if (source.fd >= 0) {
+        char last = '\0';
+        journal->ends_in_line = pread(source.fd, &last, 1, (off_t)journal->bytes - 1) != 1 || last != '\n';
+        errnum = for_each_current_line(&source, NULL, visit_entry, &(struct entry_visitor){visit, arg});
+        if (errnum == 0) {
+            compact(journal, &source);
+        }
+        (void)close(source.fd);
     }
-    buf_fini(&text);
     if (errnum != 0) {
         char message[128];
         return error_set(
@@ -464,11 +542,12 @@ int journal_append(struct journal *journal, struct str lines, bool needs_sync)
     journal->ends_in_line = false;
     journal->bytes = end;
     if (journal->bytes > COMPACT_BYTES && journal->bytes > 2 * journal->compacted_bytes) {
-        struct buf text = BUF_EMPTY;
-        if (read_file(journal, &text) == 0) {
-            compact(journal, buf_str(&text));
+        struct journal_source source;
+        size_t bytes;
+        if (open_source(journal, &source, &bytes) == 0 && source.fd >= 0) {
+            compact(journal, &source);
+            (void)close(source.fd);
         }
-        buf_fini(&text);
     }
     return 0;
 }

@@ -9,9 +9,9 @@
  *   CHECKSUM KIND/ELECTION \t OPTIONS \t LOCKED LEADER \n
  *
  * OPTIONS is the output of election_options_format(), or empty if they were deleted. LOCKED is the end of the
- * lock delay in microseconds since 1970, or 0. An extra leading 0, which older agents ignore, marks options that
- * are kept. LEADER is the last leader. Names cannot contain tabs or
- * newlines. Metadata and checkpoints have lines of their own:
+ * lock delay in microseconds since 1970, or 0. An extra leading 0, which older agents ignore, marks an
+ * operator's options. LEADER is the last leader. Names cannot contain tabs or newlines. Metadata and
+ * checkpoints have lines of their own:
  *
  *   CHECKSUM KIND/ELECTION \t metadata|checkpoint \t STAMP TEXT \n
  *
