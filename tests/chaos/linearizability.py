@@ -25,7 +25,8 @@ from deployments import STORES, Deployment  # noqa: E402
 from harness import sdk  # noqa: E402
 from harness.program import BUILD, NotYet, Program  # noqa: E402
 
-METHODS = ("campaign", "renew", "resign", "handover", "get-leader", "write-checkpoint", "read-checkpoint")
+METHODS = ("campaign", "renew", "resign", "handover", "get-leader", "write-checkpoint", "read-checkpoint", "delete-as-leader",
+           "delete-if-vacant")
 JITTER_MS = (0, 2, 5, 15)
 EXTRA_CYCLES = 3  # of faults, while no history that spans one has been decided
 SHORTEST_FAULT_S = 0.05

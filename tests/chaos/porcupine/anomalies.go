@@ -127,7 +127,11 @@ func targets(c call, others history, isRival func(call) bool) (leases []lease) {
 
 // lateCheckpoint: a write reaches a minority during its lease, and a slower node or a read's repair completes it afterward.
 func lateCheckpoint(c call, others history) history {
-	c.late = c.method == writeCheckpoint && c.outcome != rejected &&
+	if c.method == deleteIfVacant {
+		c.late = c.outcome == unknown
+		return history{c}
+	}
+	c.late = (c.method == writeCheckpoint || c.method == deleteAsLeader) && c.outcome != rejected &&
 		!others.has(func(other call) bool { return other.precedes(c) && other.acknowledgesEnd(c.lease) })
 	return history{c}
 }

@@ -66,6 +66,7 @@ type verdict struct {
 }
 
 func check(h history, accepted []anomaly, timeout time.Duration) (v verdict) {
+	h = h.withDeletionLeases()
 	deadline, revival, relaxed := time.Now().Add(timeout), findRevival(h), relax(h, accepted)
 	switch found := linearize(relaxed, deadline); {
 	case found == porcupine.Illegal:

@@ -8,7 +8,8 @@ import (
 )
 
 func parseLease(text string) lease {
-	leader, digits, _ := strings.Cut(text, "/")
+	slash := strings.LastIndex(text, "/")
+	leader, digits := text[:slash], text[slash+1:]
 	token, _ := strconv.ParseUint(digits, 10, 64)
 	return lease{leader, token}
 }
@@ -16,7 +17,7 @@ func parseLease(text string) lease {
 // parse reads calls of the form "METHOD ARGUMENT... ok|no|? [REPORTED]". Those that "&" joins are concurrent, and ";" orders them.
 func parse(text string) (h history) {
 	methods := map[string]method{"campaign": campaign, "renew": renew, "resign": resign, "handover": handover, "get": getLeader,
-		"write": writeCheckpoint, "read": readCheckpoint}
+		"write": writeCheckpoint, "read": readCheckpoint, "delete": deleteAsLeader, "delete-vacant": deleteIfVacant}
 	outcomes := map[string]outcome{"ok": succeeded, "no": rejected, "?": unknown}
 	for i, group := range strings.Split(text, ";") {
 		for _, one := range strings.Split(group, "&") {
@@ -113,6 +114,17 @@ func TestModels(t *testing.T) {
 		{"write completes after its lease", elected + "write a/5 x ?; handover a/5 b ok b/6; read no; read x ok", quorum, "late checkpoint"},
 		{"write replaces the successor's", elected + "write a/5 x ?; handover a/5 b ok b/6; write b/6 y ok; read x ok", none, ""},
 		{"write is sent after its lease", elected + "resign a/5 ok; write a/5 x ?; read x ok", none, ""},
+
+		{"deletion by the leader", elected + "write a/5 x ok; delete b/4 no; read x ok; delete a/5 ok; read no", all, ""},
+		{"deletion under another lease", elected + "write a/5 x ok; delete b/4 ok", none, ""},
+		{"deleted value returns", elected + "write a/5 x ok; delete a/5 ok; read x ok", none, ""},
+		{"deletion in a vacant election", elected + "write a/5 x ok; resign a/5 ok; delete-vacant ok; read no", all, ""},
+		{"deletion beside a leader", elected + "write a/5 x ok; delete-vacant ok", none, ""},
+		{"rejected deletion takes effect", elected + "write a/5 x ok; delete-vacant no; read no", none, ""},
+		{"late write after a deletion", elected + "write a/5 x ?; resign a/5 ok; delete-vacant ok; read x ok", none, ""},
+		{"deletion completes after its lease", elected + "write a/5 x ok; delete-vacant ?; read x ok; read no", quorum, "late checkpoint"},
+		{"lease of a deletion", "delete-vacant ok & get ok election-agent/deleting.1/5; campaign a ok a/6", all, ""},
+		{"lease of no deletion", "get ok election-agent/deleting.1/5", none, ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			var acceptedBy []string

@@ -27,6 +27,10 @@ func encode(c call, election string, term time.Duration) (verb, path string, bod
 		return http.MethodPut, checkpoint, map[string]any{"leader": c.lease.leader, "token": c.lease.token, "value": c.value}
 	case readCheckpoint:
 		return http.MethodGet, checkpoint, nil
+	case deleteAsLeader:
+		return http.MethodDelete, checkpoint, map[string]any{"leader": c.lease.leader, "token": c.lease.token}
+	case deleteIfVacant:
+		return http.MethodDelete, checkpoint, nil
 	}
 	return http.MethodGet, path, nil
 }
@@ -80,7 +84,7 @@ func decode(c call, status int, text []byte) call {
 		c.reported.leader = c.lease.leader
 	case handover:
 		c.reported.leader = c.candidate
-	case readCheckpoint:
+	case readCheckpoint, deleteAsLeader, deleteIfVacant:
 		c.value = response.Value
 	}
 	return c

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -16,6 +17,8 @@ const (
 	getLeader       method = "get-leader"
 	writeCheckpoint method = "write-checkpoint"
 	readCheckpoint  method = "read-checkpoint"
+	deleteAsLeader  method = "delete-as-leader"
+	deleteIfVacant  method = "delete-if-vacant"
 
 	// The checker adds these steps of an agent to a history, with an unknown outcome.
 	release  method = "release" // of a grant that could not be delivered to the candidate
@@ -42,10 +45,15 @@ func (l lease) String() string {
 	return fmt.Sprintf("%s/%d", l.leader, l.token)
 }
 
+// isOfDeletion reports whether an agent holds the lease for a call of deleteIfVacant.
+func (l lease) isOfDeletion() bool {
+	return strings.HasPrefix(l.leader, "election-agent/deleting.")
+}
+
 // A call is one request and its response.
 type call struct {
 	method    method
-	lease     lease  // the lease that a renewal, resignation, handover or write requires
+	lease     lease  // the lease that a renewal, resignation, handover, write or deletion requires
 	candidate string // of a campaign or handover
 	value     string // the checkpoint that was written or read
 
@@ -97,4 +105,24 @@ type history []call
 
 func (h history) has(condition func(call) bool) bool {
 	return slices.ContainsFunc(h, condition)
+}
+
+// withDeletionLeases adds the start and the end of each lease that an agent held for a deletion, if a call has seen it.
+func (h history) withDeletionLeases() history {
+	first := slices.IndexFunc(h, func(c call) bool { return c.method == deleteIfVacant })
+	if first < 0 {
+		return h
+	}
+	var added history
+	for _, c := range h {
+		l := c.reported
+		if !l.isOfDeletion() || added.has(func(o call) bool { return o.lease == l }) {
+			continue
+		}
+		if !added.has(func(o call) bool { return o.candidate == l.leader }) {
+			added = append(added, call{method: campaign, candidate: l.leader, outcome: unknown, sent: h[first].sent})
+		}
+		added = append(added, call{method: resign, lease: l, outcome: unknown, sent: h[first].sent})
+	}
+	return append(slices.Clone(h), added...)
 }

@@ -43,6 +43,12 @@ func (e election) apply(c call) (election, bool) {
 		}
 		e, leads := e.ledBy(c.reported)
 		return e, leads && c.reported.leader == c.candidate
+	case deleteIfVacant:
+		ok := e.lease.leader == "" || e.lease.isOfDeletion()
+		if e.checkpoint = ""; ok {
+			e.writer = e.highest + 1
+		}
+		return e, ok || c.late
 	case release:
 		// Releasing a grant that no call has seen equals omitting it, and would only multiply the search.
 		return e.vacated(), e.lease.leader == c.candidate && e.lease.token != 0 && !e.delivered
@@ -60,7 +66,7 @@ func (e election) apply(c call) (election, bool) {
 		if ok {
 			return e.grant(c)
 		}
-	case writeCheckpoint:
+	case writeCheckpoint, deleteAsLeader:
 		ok = ok || (c.late && c.lease.token >= e.writer)
 		e.checkpoint, e.writer = c.value, c.lease.token
 	case rollBack:
@@ -92,6 +98,8 @@ func (e election) reject(c call) (election, bool) {
 		return e, e.lease.leader == ""
 	case readCheckpoint:
 		return e, e.checkpoint == ""
+	case deleteIfVacant:
+		return e, true // the leader can be another deletion, whose lease no call has seen
 	case campaign:
 		e, leads := e.ledBy(c.reported)
 		return e, leads && c.reported.leader != c.candidate

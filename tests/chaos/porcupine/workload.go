@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -41,7 +42,7 @@ func (w *workload) run(random *rand.Rand) history {
 	defer cancel()
 	// Each history omits some methods. Without handovers, for example, leases last longer and fewer anomalies are accepted.
 	methods := []method{campaign, getLeader}
-	for _, m := range []method{campaign, renew, resign, handover, writeCheckpoint, readCheckpoint} {
+	for _, m := range []method{campaign, renew, resign, handover, writeCheckpoint, readCheckpoint, deleteAsLeader, deleteIfVacant} {
 		if random.Intn(3) > 0 {
 			methods = append(methods, m)
 		}
@@ -82,7 +83,7 @@ func (w *workload) choose(m method, unique string, random *rand.Rand) call {
 	switch {
 	case w.unknown >= maxUnknown:
 		c.method = getLeader
-	case m == getLeader || m == readCheckpoint:
+	case m == getLeader || m == readCheckpoint || m == deleteIfVacant:
 	case len(w.leases) == 0 || (m == campaign && random.Intn(4) > 0):
 		c.method, c.candidate = campaign, unique
 	default:
@@ -109,6 +110,8 @@ func (w *workload) finish(ctx context.Context) {
 	}
 	if last.outcome == succeeded {
 		w.send(ctx, call{method: resign, lease: last.reported})
+		w.send(ctx, call{method: deleteIfVacant})
+		w.send(ctx, call{method: readCheckpoint, agent: len(w.agents) - 1})
 	}
 }
 
@@ -123,13 +126,22 @@ func (w *workload) send(ctx context.Context, c call) call {
 
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
+	if (c.method == deleteAsLeader || c.method == deleteIfVacant) && (c.status == http.StatusOK || c.status == http.StatusNotFound) {
+		// A deletion first reads the checkpoint, and ends there if it finds none.
+		read := c
+		read.method, read.lease, c.value = readCheckpoint, lease{}, ""
+		w.history = append(w.history, read)
+		if c.outcome == rejected && c.method == deleteAsLeader {
+			return c
+		}
+	}
 	if c.outcome == unknown && c.mayChangeState() {
 		w.unknown++
 	}
 	if c.outcome != unknown || (c.method != getLeader && c.method != readCheckpoint) {
 		w.history = append(w.history, c)
 	}
-	if c.reported.token != 0 && !slices.Contains(w.leases, c.reported) {
+	if c.reported.token != 0 && !c.reported.isOfDeletion() && !slices.Contains(w.leases, c.reported) {
 		w.leases = append(w.leases, c.reported)
 	}
 	return c
