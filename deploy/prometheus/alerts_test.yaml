@@ -176,6 +176,18 @@ tests:
         eval_time: 40m
         exp_samples: [{labels: '{alertname="ElectionJobsNotMonitored"}', value: 1}]
 
+  - name: the checkpoints reach 80% of the limit, and some are deleted
+    interval: 1m
+    input_series:
+      - series: 'election_agent_checkpoint_usage_percent{job="election-agent",instance="a"}'
+        values: "79x10 80x10 60x10"
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 10m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="ElectionCheckpointsNearLimit"}', value: 1}]
+      - {expr: ALERTS, eval_time: 30m, exp_samples: []}
+
   - name: a shard stays vacant at two agents and then gets an owner; that of another group is vacant briefly
     interval: 1m
     input_series:

@@ -44,6 +44,11 @@ static int compare_name(const void *name, const struct tree_node *node)
                              (struct election_name){key->kind, key->election});
 }
 
+static size_t cost_bytes(struct str kind, struct str election, struct str text)
+{
+    return CHECKPOINT_OVERHEAD_BYTES + kind.n + election.n + text.n;
+}
+
 static void make_final(struct checkpoint_entry *entry)
 {
     mem_free(entry->replaced);
@@ -56,6 +61,9 @@ static void unlink_entry(struct checkpoints *table, struct checkpoint_entry *ent
     const struct election_name name = {entry->key.kind, entry->key.election};
     tree_remove(&table->ordered, &entry->order, &name, compare_name);
     election_map_remove(&table->by_name, &entry->key);
+    if (table->budget != NULL) {
+        table->budget->used_bytes -= cost_bytes(name.kind, name.election, entry->text);
+    }
     make_final(entry);
 }
 
@@ -69,6 +77,7 @@ void checkpoints_init(struct checkpoints *table, uint64_t seed)
 {
     election_map_init(&table->by_name, seed);
     table->ordered = NULL;
+    table->budget = NULL;
 }
 
 void checkpoints_fini(struct checkpoints *table)
@@ -86,6 +95,9 @@ static struct checkpoint_entry *add(struct checkpoints *table, struct str kind, 
         election_map_add(&table->by_name, sizeof *entry + text.n, kind, election);
     entry->text = str_from(memcpy(entry->bytes, text.p, text.n), text.n);
     tree_insert(&table->ordered, &entry->order, &(struct election_name){kind, election}, compare_name);
+    if (table->budget != NULL) {
+        table->budget->used_bytes += cost_bytes(kind, election, text);
+    }
     return entry;
 }
 
@@ -107,8 +119,10 @@ enum err checkpoints_set(struct checkpoints *table, struct election_request *req
         return EA_OK;
     }
     struct checkpoint_entry *replaced = election_map_find(&table->by_name, request->kind, request->election);
-    if (election_map_size(&table->by_name) >= CHECKPOINTS_MAX && replaced == NULL) {
-        request->reason = STR("too many checkpoints: the limit is 100000 elections; remove unused ones");
+    if (replaced == NULL && table->budget != NULL &&
+        table->budget->used_bytes >= table->budget->limit_bytes) {
+        request->reason = STR("too many checkpoints: they have reached embedded.checkpoint_memory; raise it, "
+                              "or remove unused ones with electctl checkpoints delete");
         return EA_FULL;
     }
     if (replaced != NULL) {

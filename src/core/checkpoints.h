@@ -7,25 +7,36 @@
  */
 #pragma once
 
+#include <stdatomic.h>
+
 #include "base/tree.h"
 #include "core/election_map.h"
 #include "core/request.h"
 
-#define CHECKPOINTS_MAX 100000
+/* What a checkpoint costs besides its name and text, including its share of a compaction of the journal. */
+#define CHECKPOINT_OVERHEAD_BYTES 200
+
+/* The memory limit that the tables of several threads share. */
+struct checkpoint_budget {
+    atomic_size_t used_bytes;
+    size_t limit_bytes;
+};
 
 struct checkpoints {
     struct election_map by_name;
-    struct tree_node *ordered; /* by kind and election */
+    struct tree_node *ordered;        /* by kind and election */
+    struct checkpoint_budget *budget; /* Optional. Set it before the first entry is added. */
 };
 
 void checkpoints_init(struct checkpoints *table, uint64_t seed);
 void checkpoints_fini(struct checkpoints *table);
 
-/* Stores a copy of `text`, even if the table already has CHECKPOINTS_MAX entries. */
+/* Stores a copy of `text`, even beyond the budget. An empty text deletes the checkpoint. */
 void checkpoints_put(struct checkpoints *table, struct str kind, struct str election, struct str text);
 
 /*
  * Executes OP_SET_CHECKPOINT and returns its result. The caller must have checked that the candidate leads.
+ * The budget rejects only a new checkpoint.
  */
 enum err checkpoints_set(struct checkpoints *table, struct election_request *request);
 /*

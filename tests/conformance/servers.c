@@ -50,6 +50,7 @@ struct servers {
     struct server_clock *clock;
     struct server server[SERVERS_MAX]; /* [node * each + i] */
     unsigned n;
+    struct server sentinel;
     char url[SERVERS_MAX][URL_BYTES];
     const char *urls[SERVERS_MAX];
     struct redis_options options;
@@ -209,6 +210,22 @@ __attribute__((noreturn)) static void run(const struct servers *servers, const s
     _exit(127);
 }
 
+__attribute__((noreturn)) static void run_sentinel(const struct servers *servers)
+{
+    char path[PATH_BYTES + 16];
+    (void)snprintf(path, sizeof path, "%s/sentinel.conf", servers->directory);
+    FILE *file = fopen(path, "w");
+    if (file != NULL) {
+        (void)fprintf(file, "port %d\nbind 127.0.0.1\nlogfile /dev/null\njemalloc-bg-thread no\nsentinel monitor main 127.0.0.1 %d 1\n",
+                      servers->sentinel.port, servers->server[0].port);
+        (void)fclose(file);
+        (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+        (void)execlp(program(), "redis-server", path, "--sentinel", NULL);
+    }
+    (void)fprintf(stderr, "conformance: cannot start a Sentinel: %s\n", strerror(errno));
+    _exit(127);
+}
+
 static void spawn(const struct servers *servers, struct server *server)
 {
     server->port = servers->plan.mode == REDIS_CLUSTER ? free_port_of_member() : free_port();
@@ -216,7 +233,9 @@ static void spawn(const struct servers *servers, struct server *server)
     if (server->pid < 0) {
         die("fork: %s", strerror(errno));
     }
-    if (server->pid == 0) {
+    if (server->pid == 0 && server == &servers->sentinel) {
+ run_sentinel(servers);
+} else if (server->pid == 0) {
         run(servers, server, (unsigned)(server - servers->server));
     }
 }
@@ -255,7 +274,6 @@ static void greet(const struct servers *servers, struct server *server)
             die("out of memory");
         }
         if (server->client->err == 0 && is_itself(server)) {
-            expire_when_asked(server);
             return;
         }
         redisFree(server->client);
@@ -344,6 +362,9 @@ static void name_nodes(struct servers *servers)
         }
         servers->urls[i] = url;
     }
+    if (plan->sentinel) {
+ (void)snprintf(servers->url[0], URL_BYTES, "redis://127.0.0.1:%d?master_name=main", servers->sentinel.port);
+}
     servers->options = (struct redis_options){
         .mode = plan->mode,
         .layout = plan->layout,
@@ -394,7 +415,12 @@ struct servers *servers_start(const struct servers_plan *plan)
     }
     for (unsigned i = 0; i < servers->n; i++) {
         greet(servers, &servers->server[i]);
+ expire_when_asked(&servers->server[i]);
     }
+ if (plan->sentinel) {
+ spawn(servers, &servers->sentinel);
+ greet(servers, &servers->sentinel);
+}
     if (plan->mode == REDIS_CLUSTER) {
         form_clusters(servers);
     }
@@ -407,12 +433,20 @@ static int remove_entry(const char *path, const struct stat *stat, int type, str
     return remove(path);
 }
 
+static void stop(const struct server *server)
+{
+    redisFree(server->client);
+    (void)kill(server->pid, SIGKILL);
+    (void)waitpid(server->pid, NULL, 0);
+}
+
 void servers_stop(struct servers *servers)
 {
     for (unsigned i = 0; i < servers->n; i++) {
-        redisFree(servers->server[i].client);
-        (void)kill(servers->server[i].pid, SIGKILL);
-        (void)waitpid(servers->server[i].pid, NULL, 0);
+        stop(&servers->server[i]);
+    }
+    if (servers->plan.sentinel) {
+        stop(&servers->sentinel);
     }
     (void)munmap(servers->clock, sizeof *servers->clock);
     (void)nftw(servers->directory, remove_entry, FILES_OPEN, FTW_DEPTH | FTW_PHYS);
@@ -459,6 +493,9 @@ void servers_empty(struct servers *servers)
 void servers_hear(struct servers *servers)
 {
     tell_all(servers, "PING");
+ if (servers->plan.sentinel) {
+ freeReplyObject(call(&servers->sentinel, "PING"));
+}
 }
 
 uint64_t servers_calls(struct servers *servers, const char *command)

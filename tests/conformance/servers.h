@@ -19,6 +19,7 @@ struct servers_plan {
     unsigned nodes; /* of the quorum */
     unsigned each;  /* servers of a node: shards, or masters of its cluster */
     bool old;       /* treated as before 7.0 */
+    bool sentinel;  /* the only server is found through a Sentinel */
 };
 
 struct servers *servers_start(const struct servers_plan *plan);

@@ -109,18 +109,75 @@ static void only_the_leader_writes_a_checkpoint(void **state)
     expect_str(get_checkpoint(b).info.checkpoint, "second lease");
 }
 
-static void a_removed_checkpoint_stays_removed(void **state)
+static struct answer delete_checkpoint(struct bench *b, const char *leader, uint64_t token)
+{
+    struct election_request request = bench_question(b, OP_DELETE_CHECKPOINT, "e", leader);
+    request.token = token;
+    return bench_ask(b, request);
+}
+
+/* Reads all pages. Returns "KIND/ELECTION=VALUE" for each row with data, followed by "+" if it has options. */
+static struct str list_checkpoints(struct bench *b, const char *kind, const char *prefix, bool is_complete)
+{
+    struct str rows = STR("");
+    struct str after = STR("");
+    for (bool more = true; more;) {
+        struct election_request request = bench_question(b, OP_LIST_CHECKPOINTS, "", "");
+        request.kind = str_of(kind);
+        request.prefix = str_of(prefix);
+        request.is_complete = is_complete;
+        request.page_size = 2;
+        request.after = after;
+        struct answer page = bench_ask(b, request);
+        assert_int_equal(page.err, EA_OK);
+        for (size_t i = 0; i < page.list.n; i++) {
+            const struct election_leader *row = &page.list.leaders[i];
+            after = checkpoint_page_cursor(row, &b->arena);
+            if (checkpoint_page_row_has_data(row)) {
+                rows = arena_format(&b->arena, "%.*s%.*s=%.*s%s ", STR_ARG(rows), STR_ARG(after),
+                                    STR_ARG(row->checkpoint), election_options_are_set(&row->options) ? "+" : "");
+            }
+        }
+        more = page.list.more;
+    }
+    return rows;
+}
+
+static void beside_a_leader_a_deletion_needs_its_lease(void **state)
 {
     struct bench *b = *state;
-    assert_true(with_metadata(b, OP_CAMPAIGN, "A", "").elected);
+    uint64_t token = bench_campaign(b, "e", "A", TERM_MS).lease.token;
+    assert_int_equal(delete_checkpoint(b, "A", token).err, EA_NOT_FOUND);
     assert_int_equal(set_checkpoint(b, "A", 0, "x"), EA_OK);
-    assert_int_equal(set_checkpoint(b, "B", 0, ""), EA_HELD);
-    assert_int_equal(set_checkpoint(b, "A", 0, ""), EA_OK);
+    assert_int_equal(delete_checkpoint(b, "", 0).err, EA_HELD);
+    assert_int_equal(delete_checkpoint(b, "B", 0).err, EA_HELD);
+    assert_int_equal(delete_checkpoint(b, "A", token + 1).err, EA_HELD);
+    expect_str(delete_checkpoint(b, "A", token).info.checkpoint, "x");
     restart(b);
     assert_int_equal(get_checkpoint(b).err, EA_NOT_FOUND);
-    assert_int_equal(bench_ask(b, bench_question(b, OP_LIST_CHECKPOINTS, "", "")).list.n, 0);
-    assert_int_equal(set_checkpoint(b, "A", 0, "y"), EA_OK);
+    expect_str(list_checkpoints(b, "", "", true), "");
+    assert_int_equal(set_checkpoint(b, "A", token, "y"), EA_OK);
     expect_str(get_checkpoint(b).info.checkpoint, "y");
+}
+
+static void the_checkpoint_of_a_vacant_election_can_be_deleted(void **state)
+{
+    struct bench *b = *state;
+    assert_int_equal(delete_checkpoint(b, "", 0).err, EA_NOT_FOUND);
+    assert_int_equal(bench_info(b, "e").err, EA_NOT_FOUND);
+    assert_true(bench_campaign(b, "e", "A", TERM_MS).elected);
+    assert_int_equal(set_checkpoint(b, "A", 0, TEXT), EA_OK);
+    assert_int_equal(bench_resign(b, "e", "A", 0).err, EA_OK);
+    assert_int_equal(delete_checkpoint(b, "A", 0).err, EA_HELD);
+    struct answer deleted = delete_checkpoint(b, "", 0);
+    assert_int_equal(deleted.err, EA_OK);
+    expect_str(deleted.info.checkpoint, TEXT);
+    assert_int_equal(delete_checkpoint(b, "", 0).err, EA_NOT_FOUND);
+    assert_true(bench_campaign(b, "e", "B", TERM_MS).elected);
+    restart(b);
+    assert_int_equal(get_checkpoint(b).err, EA_NOT_FOUND);
+    assert_int_equal(set_checkpoint(b, "B", 0, "next"), EA_OK);
+    expect_str(get_checkpoint(b).info.checkpoint, "next");
 }
 
 static void a_checkpoint_outlives_its_lease(void **state)
@@ -167,6 +224,7 @@ static void checkpoints_are_listed_by_kind_and_name(void **state)
     struct str after = STR("");
     for (size_t first = 0; first < ARRAY_LENGTH(names); first += 2) {
         struct election_request request = bench_question(b, OP_LIST_CHECKPOINTS, "", "");
+        request.kind = STR("");
         request.page_size = 2;
         request.after = after;
         struct answer page = bench_ask(b, request);
@@ -180,6 +238,27 @@ static void checkpoints_are_listed_by_kind_and_name(void **state)
             expect_str(page.list.leaders[i].leader, first + i == 2 ? "A" : "");
         }
         after = checkpoint_page_cursor(&page.list.leaders[page.list.n - 1], &b->arena);
+    }
+}
+
+static void the_list_of_checkpoints_can_be_narrowed(void **state)
+{
+    struct bench *b = *state;
+    static const char *const names[][2] = {{"a", "j"}, {"a", "jo"}, {"a", "job"}, {"a", "job.1"}, {"a", "joc"}, {"ab", "job"}, {"b", "a"}};
+    static const char *const rows[][3] = {
+        {"a", "job", "a/job=job a/job.1=job.1 "},
+        {"", "job", "a/job=job a/job.1=job.1 ab/job=job "},
+        {"a", "j", "a/j=j a/jo=jo a/job=job a/job.1=job.1 a/joc=joc "},
+        {"ab", "", "ab/job=job "},
+        {"aa", "", ""},
+        {"b", "job", ""},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(names); i++) {
+        (void)submit_as_leader(b, OP_CAMPAIGN, names[i][0], names[i][1]);
+        (void)submit_as_leader(b, OP_SET_CHECKPOINT, names[i][0], names[i][1]);
+    }
+    for (size_t i = 0; i < 2 * ARRAY_LENGTH(rows); i++) {
+        expect_str(list_checkpoints(b, rows[i / 2][0], rows[i / 2][1], i % 2 == 1), rows[i / 2][2]);
     }
 }
 
@@ -226,6 +305,39 @@ static void options_can_be_set_in_advance_and_cleared(void **state)
     assert_int_equal(with_options(b, OP_CAMPAIGN, "A", requested).lease.options.min_tenure_ms, 3000);
 }
 
+static void a_complete_list_has_the_options_of_an_operator(void **state)
+{
+    struct bench *b = *state;
+    (void)with_options(b, OP_SET_OPTIONS, "", (struct election_options){.min_tenure_ms = 7000});
+    restart(b);
+    expect_str(list_checkpoints(b, "", "", false), "");
+    expect_str(list_checkpoints(b, "", "", true), "default/e=+ ");
+    assert_true(bench_campaign(b, "e", "A", TERM_MS).elected);
+    assert_int_equal(set_checkpoint(b, "A", 0, "x"), EA_OK);
+    expect_str(list_checkpoints(b, "", "", false), "default/e=x ");
+    expect_str(list_checkpoints(b, "", "", true), "default/e=x+ ");
+    assert_int_equal(delete_checkpoint(b, "A", 0).err, EA_OK);
+    expect_str(list_checkpoints(b, "", "", true), "default/e=+ ");
+    (void)with_options(b, OP_SET_OPTIONS, "", (struct election_options){0});
+    expect_str(list_checkpoints(b, "", "", true), "");
+    /* A Lease keeps a campaign's options forever, so they are listed too. */
+    assert_true(with_options(b, OP_CAMPAIGN, "A", (struct election_options){.min_tenure_ms = 3000}).elected);
+    expect_str(list_checkpoints(b, "", "", true), b->row->api_server ? "default/e=+ " : "");
+}
+
+static void a_checkpoint_is_not_deleted_during_a_lock_delay(void **state)
+{
+    struct bench *b = *state;
+    const int32_t delay_ms = 60000;
+    assert_true(with_options(b, OP_CAMPAIGN, "A", (struct election_options){.lock_delay_ms = delay_ms}).elected);
+    assert_int_equal(set_checkpoint(b, "A", 0, "x"), EA_OK);
+    bench_end_us(b, (TERM_MS + NOTICED_MS) * US_PER_MS);
+    assert_int_equal(delete_checkpoint(b, "", 0).err, EA_HELD);
+    assert_false(bench_campaign(b, "e", "B", TERM_MS).elected);
+    bench_advance_ms(b, delay_ms);
+    expect_str(delete_checkpoint(b, "", 0).info.checkpoint, "x");
+}
+
 struct suite suite_attachments(void)
 {
     static const struct CMUnitTest tests[] = {
@@ -234,7 +346,11 @@ struct suite suite_attachments(void)
         BENCH_TEST(metadata_ends_with_its_lease),
         BENCH_TEST(only_the_leader_writes_a_checkpoint),
         BENCH_TEST(a_checkpoint_outlives_its_lease),
-        BENCH_TEST(a_removed_checkpoint_stays_removed),
+        BENCH_TEST(beside_a_leader_a_deletion_needs_its_lease),
+        BENCH_TEST(the_checkpoint_of_a_vacant_election_can_be_deleted),
+        BENCH_TEST(a_checkpoint_is_not_deleted_during_a_lock_delay),
+        BENCH_TEST(the_list_of_checkpoints_can_be_narrowed),
+        BENCH_TEST(a_complete_list_has_the_options_of_an_operator),
         BENCH_TEST(checkpoints_are_listed_by_kind_and_name),
         BENCH_TEST(changed_options_override_those_of_candidates),
         BENCH_TEST(options_can_be_set_in_advance_and_cleared),

@@ -89,6 +89,15 @@ class Recorder:
         assert self.agent.json("PUT", path, {**self.leases["job"], "value": 'offset=42\t"é"'})[0] == 200
         self.expect(path, "value")
 
+    def deleted_checkpoint(self):
+        path = "/elections/default/mail/checkpoint"
+        assert self.agent.json("PUT", path, {**self.leases["mail"], "value": "old"})[0] == 200
+        assert self.agent.json("DELETE", path, self.leases["mail"])[0] == 200
+        self.expect(path, "code")
+
+    def kept_options(self):
+        self.expect("/checkpoints?prefix=vacant&complete=true", "checkpoints")
+
     def periodic_job(self):
         self.electctl("run", DAILY, "backup", "--", "true")
         self.expect_job("backup")
@@ -171,8 +180,9 @@ class Recorder:
         assert self.clock.call(self.agent.json, "PUT", "/status", {"state": "standby"})[0] == 200
 
 
-FEATURES = ("lease renewal options operator_options metadata checkpoint periodic_job scheduled_job failed_job paused_job library_job "
-            "requested_job shard_group handover step_down disputed_lease paused_lease store_id standby").split()
+FEATURES = ("lease renewal options operator_options kept_options metadata checkpoint deleted_checkpoint periodic_job scheduled_job "
+            "failed_job paused_job library_job requested_job shard_group handover step_down disputed_lease paused_lease store_id "
+            "standby").split()
 
 
 @pytest.fixture(autouse=True)

@@ -37,6 +37,7 @@ INCIDENTS = [
         'store_node_state{node="b",state="recovering"}': 1,
         'request_duration_seconds_bucket{action="campaign",le="1"}': 0,
         'request_duration_seconds_bucket{action="campaign",le="+Inf"}': GROWING,
+        "checkpoint_usage_percent": 80,
         "listing_failed": 1, "store_available": 1, "tls_certificate_expiry_seconds": 86400, "process_open_fds": 90, "process_max_fds": 100,
         **dict.fromkeys(["unavailable_total", "overloaded_total", "limited_total", "denied_total"], GROWING),
     }],

@@ -54,6 +54,7 @@ struct election {
     struct tenure lease; /* of the present leader, or of the last one */
     struct buf metadata; /* the current leader's */
     struct election_options options;
+    bool is_kept; /* an operator has set the options */
     struct mono locked_until;     /* not led: until then only the last leader is elected */
     uint64_t vacated;             /* not led: its place in the order in which elections became vacant */
     struct candidate *candidates; /* without the leader, most recently seen first */
@@ -69,6 +70,7 @@ struct reference_model {
     size_t n;
     uint64_t vacations;
     struct checkpoints checkpoints;
+    struct checkpoints kept_options;
 };
 
 /* --- words and lists --- */
@@ -99,6 +101,7 @@ struct reference_model *model_new(const struct model_options *options)
     model->options = *options;
     model->tokens.last = options->first_token;
     checkpoints_init(&model->checkpoints, 0);
+    checkpoints_init(&model->kept_options, 0);
     return model;
 }
 
@@ -117,6 +120,7 @@ void model_free(struct reference_model *model)
     }
     mem_free(model->elections);
     checkpoints_fini(&model->checkpoints);
+    checkpoints_fini(&model->kept_options);
     mem_free(model);
 }
 
@@ -148,7 +152,7 @@ static void forget_vacant(struct reference_model *model)
     size_t oldest = 0;
     for (size_t i = 0; i < model->n; i++) {
         const struct election *election = model->elections[i];
-        if (!election->led) {
+        if (!election->led && !election->is_kept) {
             if (vacant++ == 0 || election->vacated < model->elections[oldest]->vacated) {
                 oldest = i;
             }
@@ -529,6 +533,8 @@ static enum err replace_options(struct question *q)
                                                                          election->options.lock_delay_ms);
     }
     election->options = request->options;
+    election->is_kept = election_options_are_set(&request->options);
+    checkpoints_put_options(&q->model->kept_options, request->kind, request->election, &request->options);
     if (!election->led) {
         election->vacated = ++q->model->vacations;
         forget_vacant(q->model);
@@ -642,7 +648,7 @@ static enum err list(struct question *q)
 
 static enum err list_checkpoints(struct question *q)
 {
-    checkpoints_list(&q->model->checkpoints, NULL, q->request);
+    checkpoints_list(&q->model->checkpoints, &q->model->kept_options, q->request);
     for (size_t i = 0; i < q->request->list.n; i++) {
         struct election_leader *row = &q->request->list.leaders[i];
         const struct election *election = find(q->model, row->kind, row->election);

@@ -110,6 +110,7 @@ struct embedded {
     struct mono quarantine_until;
     struct loop_timer quarantine;
     bool closing;
+    struct checkpoint_budget checkpoint_budget;
 
     char id[STORE_ID_BYTES];
     /* The standby state of a store that has no file. Only worker 0 accesses it. */

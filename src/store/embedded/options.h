@@ -5,8 +5,10 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct embedded_options {
-    const char *path; /* the database directory, or ":memory:" for no persistence */
-    bool sync_power;  /* sync every commit to disk before responding */
+    const char *path;        /* the database directory, or ":memory:" for no persistence */
+    bool sync_power;         /* sync every commit to disk before responding */
+    size_t checkpoint_bytes; /* the memory for checkpoints, or 0 for no limit */
 };

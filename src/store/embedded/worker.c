@@ -476,6 +476,7 @@ enum err embedded_worker_init(struct embedded_worker *worker, struct embedded *s
         .first_token = store->startup.first_token, /* start above all earlier tokens (S4) */
         .vacant_kept = EMBEDDED_VACANT_KEPT / store->n_workers,
         .vacant_bytes = EMBEDDED_VACANT_BYTES / store->n_workers,
+        .checkpoint_budget = &store->checkpoint_budget,
         .hooks = {.put_lease = on_put_lease,
                   .delete_lease = on_delete_lease,
                   .put_options = on_put_options,

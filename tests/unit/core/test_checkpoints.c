@@ -1,4 +1,4 @@
-/* The retention and the size limit of the checkpoint table. */
+/* The memory limit of the checkpoint table, and the undoing of a failed write. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,24 +8,31 @@
 
 #include "core/checkpoints.h"
 
-static enum err set(struct checkpoints *table, uint64_t election)
+static enum err set(struct checkpoints *table, const char *election, const char *text)
 {
-    char name[24];
-    struct election_request request = {
-        .kind = STR("k"), .election = {name, str_from_u64(election, name)}, .checkpoint = STR("done")};
+    struct election_request request = {.kind = STR("k"), .election = str_of(election), .checkpoint = str_of(text)};
     return checkpoints_set(table, &request);
 }
 
 static void a_full_table_accepts_only_updates(void **state)
 {
-    struct checkpoints table;
-    checkpoints_init(&table, 1);
-    for (uint64_t i = 0; i < CHECKPOINTS_MAX; i++) {
-        assert_int_equal(set(&table, i), EA_OK);
+    struct checkpoint_budget budget = {.limit_bytes = 2 * (CHECKPOINT_OVERHEAD_BYTES + 3)};
+    struct checkpoints tables[2];
+    for (size_t i = 0; i < 2; i++) {
+        checkpoints_init(&tables[i], 1);
+        tables[i].budget = &budget;
     }
-    assert_int_equal(set(&table, CHECKPOINTS_MAX), EA_FULL);
-    assert_int_equal(set(&table, 7), EA_OK);
-    checkpoints_fini(&table);
+    assert_int_equal(set(&tables[0], "a", "1"), EA_OK);
+    assert_int_equal(set(&tables[0], "b", "1"), EA_OK);
+    assert_int_equal(set(&tables[1], "c", "1"), EA_FULL);
+    assert_int_equal(set(&tables[0], "a", "longer"), EA_OK);
+    assert_int_equal(set(&tables[0], "b", ""), EA_OK);
+    assert_int_equal(set(&tables[1], "c", "1"), EA_OK);
+    checkpoints_put(&tables[1], STR("k"), STR("from the journal"), STR("1"));
+    assert_int_equal(election_map_size(&tables[1].by_name), 2);
+    checkpoints_fini(&tables[0]);
+    checkpoints_fini(&tables[1]);
+    assert_int_equal(budget.used_bytes, 0);
 }
 
 static void a_failed_write_is_undone_unless_it_was_read_or_replaced(void **state)

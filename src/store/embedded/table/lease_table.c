@@ -33,6 +33,7 @@ struct lease_table *lease_table_new(const struct lease_table_options *options)
     map_init(&table->kinds);
     wheel_init(&table->wheel, options->now);
     checkpoints_init(&table->checkpoints, options->seed);
+    table->checkpoints.budget = options->checkpoint_budget;
     checkpoints_init(&table->kept_options, options->seed);
     table->seed = options->seed;
     table->vacant_kept = options->vacant_kept;

@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "base/hlc.h"
+#include "core/checkpoints.h"
 #include "core/event.h"
 #include "core/request.h"
 
@@ -92,7 +93,8 @@ struct lease_table_options {
      * limit.
      */
     size_t vacant_bytes;
-    struct lease_table_hooks hooks; /* Each hook is optional. */
+    struct checkpoint_budget *checkpoint_budget; /* Optional. It must outlive the table. */
+    struct lease_table_hooks hooks;              /* Each hook is optional. */
 };
 
 /*
