@@ -103,10 +103,10 @@ static void every_page_of_every_stage_is_read(void **state)
         const char *after;
         const char *names;
     } rows[] = {
-        {OP_LIST_CHECKPOINTS, true, "default", "", "ab"},
-        {OP_LIST_CHECKPOINTS, false, "default", "k/b", "c"},
-        {OP_KINDS, true, "default", "", "xy"},
-        {OP_KINDS, false, "default", "y", "z"},
+        {OP_LIST_CHECKPOINTS, true, "", "", "ab"},
+        {OP_LIST_CHECKPOINTS, false, "", "k/b", "c"},
+        {OP_KINDS, true, "", "", "xy"},
+        {OP_KINDS, false, "", "y", "z"},
         {OP_LIST, true, "x", "", "ab"},
         {OP_LIST, false, "x", "b", "c"},
         {OP_LIST, true, "y", "", ""}, /* an empty page has no cursor to continue from */

@@ -336,6 +336,7 @@ static void an_evicted_record_is_kept_until_its_lock_delay_ends(void **state)
     miss_changes_until_an_expiry(rig, 0);
     struct cas_store store = {.backend = &(struct cas_backend){.remove = never_called}};
     struct cas_entry entry = {.store = &store, .view = rig->view, .is_evicting = true};
+    entry.view.record.keeps_options = false; /* as for the options of a campaign on PostgreSQL */
     assert_int_equal(mono_sub(retention_due(&entry), rig->now), 2 * US_PER_S);
 }
 
