@@ -68,7 +68,8 @@ int checkpoints_set(const struct invocation *invocation)
         return (int)checkpoints_fail(invocation, EA_INVALID, "--if: must not be empty");
     }
     struct ctl_session session;
-    json_t *rows = checkpoints_open(&session, invocation, DIRECT_CHANGE_ALL, session.kind, election);
+    json_t *rows =
+        checkpoints_open(&session, invocation, DIRECT_CHANGE_ALL, invocation->global->kind, election);
     const json_t *first = json_array_get(rows, 0); /* An election sorts before the shards of its name. */
     int status;
     if (rows == NULL) {
