@@ -46,7 +46,7 @@ type record struct {
 	maxAttempts int64   // for readers: the limit, if the attempt has reached it
 	lastFailure attempt // before the attempt, and only while that has not failed
 	history     string  // a letter for each time that ran before that of the attempt
-	forgotten bool // only read, so every write clears it
+	forgotten   bool    // only read, so every write clears it
 }
 
 // A success has no invokedAt if the job has never succeeded.
