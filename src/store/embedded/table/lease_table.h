@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "base/hlc.h"
+#include "core/checkpoints.h"
 #include "core/event.h"
 #include "core/request.h"
 
@@ -41,6 +42,7 @@ struct stored_election_options {
     struct str leader; /* The last leader, which is exempt from the lock delay. */
     struct election_options options;
     struct mono locked_until; /* The end of the lock delay, or 0 if there is none. */
+    bool is_kept;             /* OP_SET_OPTIONS has set them. */
 };
 
 /* Leader metadata or a checkpoint. Both are texts that are stored with an election and survive a restart. */
@@ -48,11 +50,7 @@ struct stored_attachment {
     enum attachment_type { ATTACHMENT_METADATA = 1, ATTACHMENT_CHECKPOINT } type;
     struct str kind;
     struct str election;
-    /*
-     * For metadata, the fencing token of its lease. For a checkpoint, the time of the write in microseconds
-     * since 1970.
-     */
-    uint64_t stamp;
+    uint64_t stamp;  /* For metadata, the fencing token of its lease. */
     struct str text; /* Empty if the attachment was deleted. */
 };
 
@@ -95,7 +93,8 @@ struct lease_table_options {
      * limit.
      */
     size_t vacant_bytes;
-    struct lease_table_hooks hooks; /* Each hook is optional. */
+    struct checkpoint_budget *checkpoint_budget; /* Optional. It must outlive the table. */
+    struct lease_table_hooks hooks;              /* Each hook is optional. */
 };
 
 /*
