@@ -91,8 +91,8 @@ static enum err on_waited(void *user, const struct resp_value *reply)
 {
     struct redis_replica_link *link = user;
     uint64_t replicas = 0;
-    bool is_answered = reply != NULL && link->has_rewritten;
-    bool is_denied = is_answered && is_denial(reply);
+    bool has_result = reply != NULL && link->has_rewritten;
+    bool is_denied = has_result && is_denial(reply);
     if (is_denied) {
         if (link->denied_until.us == 0) {
             log_info("store", "Redis rejects WAIT; a failover can lose recent checkpoints",
@@ -100,7 +100,7 @@ static enum err on_waited(void *user, const struct resp_value *reply)
         }
         link->denied_until = mono_add_ms(loop_now(link->server->worker->loop), DENIED_MS);
     }
-    bool is_confirmed = is_denied || (is_answered && resp_to_u64(reply, &replicas) && replicas > 0);
+    bool is_confirmed = is_denied || (has_result && resp_to_u64(reply, &replicas) && replicas > 0);
     if (!is_confirmed) {
         conn_recheck(&link->server->conn);
     }
