@@ -8,6 +8,7 @@ from harness.callers import Callers
 from harness.checkpoints import delete, listed, read, store
 from harness.pairs import LONG, on_quorum, postgres_for
 from harness.program import wait_for
+from harness.redis_setup import on
 from harness.rest_calls import campaign, leader_of
 
 
@@ -93,3 +94,20 @@ def test_the_list_has_only_what_the_caller_may_observe(agents, tmp_path):
 def test_an_invalid_field_is_named(agent, method, path, field):
     status, error = agent.json(method, path)
     assert status == 400 and error["message"].startswith(field)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("timeout", ["8s", "200ms"])
+def test_an_export_does_not_reuse_a_slow_scan(agents, redis, timeout):
+    """With the short timeout, a scan outlasts the request, and the retry must use it."""
+    def names(query):
+        return [entry["election"] for entry in reader.json("GET", f"/checkpoints?{query}")[1].get("checkpoints", [])]
+
+    writer = agents(**on([redis], THREADS=1, REDIS_OPERATION_TIMEOUT="8s")).start()
+    store(writer, {"default/first": "1"})
+    for batch in range(100):
+        redis.call("EVAL", "for i = 1, 10000 do redis.call('SET', ARGV[1] .. i, '') end", 0, f"other/{batch}/")
+    reader = agents("reader", **on([redis], THREADS=1, REDIS_OPERATION_TIMEOUT=timeout)).start()
+    assert wait_for(lambda: names(""), "the first scan") == ["first"]
+    store(writer, {"default/second": "2"})
+    assert wait_for(lambda: names("complete=true"), "the export") == ["first", "second"]

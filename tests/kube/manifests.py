@@ -132,7 +132,7 @@ FUNCTIONS = {
     "list": lambda *items: list(items),
     "lookup": lambda *what: {},
     "mergeOverwrite": lambda *tables: functools.reduce(merged, tables),
-    "max": max,
+    "max": max, "min": min,
     "mulf": lambda a, b: a * b,
     "regexFind": lambda pattern, text: match[0] if (match := re.search(pattern, text)) else "",
     "sub": lambda a, b: a - b,

@@ -3,7 +3,7 @@ Variables that make the agent reject requests before it reaches the container's 
 
 An idle agent needs less than 16 MiB. With the longest names and metadata, a stream on its own gRPC connection needs
 less than 24 KiB, or 60 KiB with TLS, and a lease less than 4 KiB.
-With the embedded store, streams get half of the memory and leases a sixth. The rest is for checkpoints and history.
+With the embedded store, streams get half of the memory. Leases, checkpoints and history get a sixth each.
 */ -}}
 {{- define "election-agent.limits" -}}
 {{- $resources := .Values.resources | default dict }}
@@ -18,6 +18,8 @@ With the embedded store, streams get half of the memory and leases a sixth. The 
     {{- $streams = div $streams 2 }}
 - name: EA_LIMIT_ELECTIONS
   value: {{ div (div $availableKiB 6) 4 | quote }}
+- name: EA_EMBEDDED_CHECKPOINT_MEMORY
+  value: {{ div $availableKiB 6144 | max 1 | min 256 | quote }}
   {{- end }}
 - name: EA_LIMIT_ALL_STREAMS
   value: {{ quote $streams }}
