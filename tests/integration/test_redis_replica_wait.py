@@ -1,12 +1,13 @@
 """A single Redis primary acknowledges a checkpoint only after a connected replica has confirmed it."""
 import concurrent.futures
+import time
 
 import pytest
 
 from harness.checkpoints import read
 from harness.pairs import LONG
 from harness.program import wait_for
-from harness.redis_setup import on, servers  # noqa: F401
+from harness.redis_setup import make_cluster, on, servers  # noqa: F401
 from harness.replicated import synchronize
 from harness.rest_calls import campaign, extend
 
@@ -83,5 +84,19 @@ def test_only_a_single_node_with_a_replica_gets_wait(agents, servers, n_nodes): 
     wait_for(lambda: campaign(agent, "feed", "a", LONG)[1].get("elected"), "the lease")
     assert write(agent, "1")[0] == 200 and "cmdstat_wait" not in nodes[0].call("INFO", "commandstats")
     add_replica(nodes[0], replica)
+    time.sleep(0.1)  # a write uses an INFO reply up to this age
     assert write(agent, "2")[0] == 200 and read(agent, "default/feed") == "2"
     assert ("cmdstat_wait" in nodes[0].call("INFO", "commandstats")) == (n_nodes == 1)
+
+
+@pytest.mark.thorough
+def test_a_cluster_primary_waits_for_its_replica(agents, servers):  # noqa: F811
+    primary, replica = make_cluster(servers, 1, spares=1)
+    primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    primary_id = primary.call("CLUSTER", "MYID")
+    wait_for(lambda: primary_id in replica.call("CLUSTER", "NODES"), "the spare to know the primary")
+    replica.call("CLUSTER", "REPLICATE", primary_id)
+    wait_for(lambda: "state=online" in primary.call("INFO", "replication"), "the replica")
+    agent = agents(**on([primary], REDIS_MODE="cluster")).start()
+    wait_for(lambda: campaign(agent, "feed", "a", 5000)[1].get("elected") and write(agent, "1")[0] == 200, "a write")
+    assert "cmdstat_wait" in primary.call("INFO", "commandstats") and replica.call("KEYS", "ela/info/checkpoint/*")
