@@ -6,7 +6,7 @@ import { Jobs } from './jobs.js';
 import { List } from './list.js';
 import { One } from './one.js';
 import { patch } from './patch.js';
-import { groupKey, isHeldOff, keepGroup, readHoldOffs } from './shards.js';
+import { groupKey, isHeldOff, keepGroup, readCheckpoints, readHoldOffs } from './shards.js';
 import { accepted, refused } from './signin.js';
 import { Stream } from './stream.js';
 
@@ -174,8 +174,12 @@ async function checkGroups() {
   if (isCheckingGroups) return;
   isCheckingGroups = true;
   for (const group of [...elections.groups.values()]) {
-    if (group.hasVacancy || list.visible.has(group) || group.shards.some(isHeldOff)) {
-      await readHoldOffs(group).then(draw, () => new Promise((resolve) => { setTimeout(resolve, 1e3); }));
+    try {
+      if (group.hasVacancy || list.visible.has(group) || group.shards.some(isHeldOff)) await readHoldOffs(group);
+      if (group.isOpen && list.visible.has(group)) await readCheckpoints(group);
+      draw();
+    } catch {
+      await new Promise((resolve) => { setTimeout(resolve, 1e3); });
     }
   }
   isCheckingGroups = false;

@@ -15,10 +15,10 @@ const NAME = /^([^/]+)\.(?:member-(0|[1-9]\d{0,2})|(0|[1-9]\d{0,2})-of-([1-9]\d{
 /**
  * @typedef {{group: string, slot?: number, shard?: number, count?: number}} Part
  * @typedef {{key: string, kind: string, name: string, leader: string, metadata?: string, part?: Part, group?: Group,
- *   token?: string, heldOffToken?: string, unlisted?: boolean, since: number, changes: {time: number, action: string, leader: string}[]}} Election
+ *   token?: string, heldOffToken?: string, checkpoint?: string, unlisted?: boolean, since: number, changes: {time: number, action: string, leader: string}[]}} Election
  * @typedef {{name: string, slot: number}} Member
  * @typedef {{key: string, kind: string, name: string, members: Member[], shards: Election[], keptUntil: number, failures?: number,
- *   failedAt?: number, hasVacancy?: boolean}} Group
+ *   failedAt?: number, hasVacancy?: boolean, isOpen?: boolean}} Group
  * @typedef {{parts: Election[], groups: Map<string, Group>, at: (kind: string, name: string) => Election}} Elections
  */
 
@@ -90,6 +90,18 @@ export async function readHoldOffs({ kind, name, shards }) {
   for (const shard of shards) shard.heldOffToken = tokens.get(shard.name);
 }
 
+/** @param {Group} group */
+export async function readCheckpoints({ kind, name, shards }) {
+  const values = new Map();
+  let token = '';
+  do { // Earlier shard counts can fill a page.
+    const page = await json('GET', `checkpoints?${new URLSearchParams({ kind, prefix: `${name}.`, page_size: '1000', page_token: token })}`);
+    for (const { election, value } of page.checkpoints) values.set(election, value);
+    token = page.next_page_token;
+  } while (token);
+  for (const shard of shards) shard.checkpoint = values.get(shard.name);
+}
+
 /** @type {(count: number, noun: string) => string} */
 const plural = (count, noun) => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
@@ -154,8 +166,12 @@ export class GroupRow {
   /** @param {Group} group */
   constructor(group) {
     this.group = group;
+    const ontoggle = (/** @type {Event & {target: HTMLDetailsElement}} */ { target }) => {
+      group.isOpen = target.open;
+      if (group.isOpen) readCheckpoints(group).then(() => this.draw(), () => { /* retried with the other checks of the group */ });
+    };
     this.row = h('tr', { className: 'group' }, h('th', { scope: 'row' }, group.name, link(group.kind, group.name)[1]),
-      h('td', { colSpan: 3 }, h('details', {}, this.summary, this.grid, this.legend)), h('td', {}, this.history, this.failing));
+      h('td', { colSpan: 3 }, h('details', { ontoggle }, this.summary, this.grid, this.legend)), h('td', {}, this.history, this.failing));
   }
 
   /** @type {(from: number, now: number) => void} */
@@ -175,7 +191,7 @@ export class GroupRow {
   draw() {
     const { members } = this.group;
     const shards = this.group.shards.map((shard) => (isHeldOff(shard) ? { ...shard, leader: '' } : shard));
-    const state = JSON.stringify([members, shards.map(({ leader }) => leader)]);
+    const state = JSON.stringify([members, shards.map(({ leader, checkpoint }) => [leader, checkpoint])]);
     if (state === this.drawn) return;
     this.drawn = state;
     const byName = new Map(members.map((member) => [member.name, member]));
@@ -199,11 +215,11 @@ export class GroupRow {
   drawGrid(shards, owners) {
     // Cells are reused, so that a link keeps the keyboard focus.
     if (this.grid.children.length !== shards.length) this.grid.replaceChildren(...shards.map(({ kind, name }) => link(kind, name)[0]));
-    shards.forEach(({ leader }, i) => {
+    shards.forEach(({ leader, checkpoint }, i) => {
       const cell = paint(this.grid.children[i], owners[i]);
       say(cell, `${i}`);
       cell.className = owners[i] ? '' : leader ? 'other' : 'none';
-      cell.title = `Shard ${i}: ${owners[i]?.name || leader || 'no owner'}`;
+      cell.title = `Shard ${i}: ${owners[i]?.name || leader || 'no owner'}${checkpoint ? `, checkpoint ${checkpoint}` : ''}`;
       cell.ariaLabel = cell.title;
     });
   }

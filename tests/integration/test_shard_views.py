@@ -120,6 +120,17 @@ def test_the_status_page_shows_the_history_of_a_group_and_keeps_it_after_its_las
         page = Page(chromium, agent.url + "/")
 
 
+@pytest.mark.thorough
+def test_an_open_grid_shows_the_checkpoints(agent, chromium):  # noqa: F811
+    settle([Member(agent, "ann", shards=2, term=10 * TERM_MS)])
+    page = Page(chromium, agent.url + "/")
+    page.until(lambda: page.all("#rows summary"), "the group")[0].click()
+    for value in "41", "<b>42</b>":
+        assert agent.json("PUT", "/elections/default/orders.1-of-2/checkpoint", {"leader": "ann.x1", "value": value})[0] == 200
+        titles = ["Shard 0: ann", f"Shard 1: ann, checkpoint {value}"]
+        page.until(lambda titles=titles: [cell.get_attribute("title") for cell in page.all(".shards a")] == titles, "the checkpoint")
+
+
 def test_electctl_lists_more_groups_than_the_rate_limit_allows_at_once(agents):
     agent = agents().start()
     for number in range(12):
