@@ -21,7 +21,7 @@ from harness.redis_setup import servers  # noqa: F401
 from harness.rest_calls import campaign, extend, leader_of, resign
 from harness.secure import pki, secure  # noqa: F401
 from harness.terminal import Terminal
-from test_pause import Start, start, wait_for_drain  # noqa: F401
+from test_pause import Start, shows, start, wait_for_drain  # noqa: F401
 from test_redis_tls import TlsServer
 
 WORK_MAY_RUN = 75
@@ -166,6 +166,7 @@ def test_an_interrupted_import_can_be_repeated(agent: Agent, start: Start, tmp_p
     wait_for(lambda: len(checkpoints.listed(agent, page_size=1000)) == 299, "the other values", 30)
     wait_for_drain(agent, "e7")
     command.signal(signal.SIGTERM)
+    shows(command, "interrupted")
     resign(agent, "e7", "ann")
     assert command.ended() == 128 + signal.SIGTERM and "import incomplete" in command.output
     terminal = Terminal(BUILD / "electctl", "checkpoints", "import", file, "--host", agent.url)
