@@ -110,7 +110,9 @@ static enum err apply(struct config *config, struct error *error)
         }
         if (!scheme->is_url && (secret_has_parameter(rest) || secret_has_credentials(rest))) {
             return error_set(error, EA_CONFIG,
-                             "the text after \"%s:\" seems to contain a password; remove it", scheme->name);
+                             "the text after \"%s:\" seems to contain a password; remove it, or give a "
+                             "directory in embedded.path",
+                             scheme->name);
         }
         if (urls->n > 1 && strcmp(scheme->driver, "redis") != 0) {
             return error_set(error, EA_CONFIG,
