@@ -100,7 +100,6 @@ store_redis_lib = static_library(
     'worker/pacing.c',
     'worker/recovery_log.c',
     'worker/redirect.c',
-    'worker/replica_wait.c',
     'worker/scan.c',
     'worker/server.c',
     'worker/startup.c',

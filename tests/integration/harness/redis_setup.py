@@ -106,7 +106,7 @@ def make_cluster(servers, count=3, *options, spares=0):
 
 ACL = ("+hello +auth +select +info +ping +client|kill +client|setname +script|load +evalsha +eval +get +set +mget +del +pttl "
        "+pexpiretime +pexpire +pexpireat +persist +time +hget +hmget +hset +hgetall +zadd +zrevrange +zrevrangebyscore "
-       "+zremrangebyscore +zremrangebyrank +scan +publish +subscribe +wait").split()
+       "+zremrangebyscore +zremrangebyrank +scan +publish +subscribe").split()
 
 
 def allow(node, *more, prefix="ela"):

@@ -165,15 +165,12 @@ static bool was_never_promoted(struct str info)
     return former.n > 0 && zeros == former.n;
 }
 
-struct replica_summary {
-    bool has_online;
-    bool has_live; /* a replica is online and not lagging */
-};
-
-/* Each replica has a line such as "slave0:ip=10.0.0.2,port=6379,state=online,offset=14,lag=0". */
-static struct replica_summary read_replicas(struct str info)
+/*
+ * Returns true if INFO lists a replica that is online and not lagging. Each replica has a line such as
+ * "slave0:ip=10.0.0.2,port=6379,state=online,offset=14,lag=0".
+ */
+static bool has_live_replica(struct str info)
 {
-    struct replica_summary summary = {false, false};
     for (struct str line; str_split(&info, '\n', &line);) {
         bool is_replica = str_starts(line, STR("slave"));
         bool online = false;
@@ -184,10 +181,11 @@ static struct replica_summary read_replicas(struct str info)
                 (void)!str_to_u64(str_trim(str_from(field.p + 4, field.n - 4)), &lag_s);
             }
         }
-        summary.has_live |= online && lag_s <= REPLICA_LAG_MAX_S;
-        summary.has_online |= online;
+        if (online && lag_s <= REPLICA_LAG_MAX_S) {
+            return true;
+        }
     }
-    return summary;
+    return false;
 }
 
 void handshake_read_replication(struct redis_conn *conn, struct str info)
@@ -196,13 +194,11 @@ void handshake_read_replication(struct redis_conn *conn, struct str info)
     uint64_t former_id = was_never_promoted(info) || former.n == 0 ? 0 : str_hash(former, 0);
     uint64_t uptime_s = 0;
     (void)!str_to_u64(handshake_info_field(info, "uptime_in_seconds"), &uptime_s);
-    const struct replica_summary replicas = read_replicas(info);
-    conn->has_online_replica = replicas.has_online;
     conn->server = (struct lineage_server){
         .id = str_hash(str_of(conn->hello.run_id), former_id) | 1,
         .replication_id = str_hash(str_of(conn->hello.replication_id), 0),
         .former_id = former_id,
-        .has_replicas = replicas.has_live,
+        .has_replicas = has_live_replica(info),
         .recheck = conn_is_ready(conn),
         .uptime_ms = (int64_t)(uptime_s < UINT32_MAX ? uptime_s : UINT32_MAX) * 1000,
     };

@@ -414,9 +414,9 @@ static void check_persistence(struct finding_context *context, const struct serv
     /* A quorum has each write on several nodes, so it does not depend on the replica of one. */
     if (has_failovers && nodes == 1) {
         emit(context, REDIS_NOTE,
-             "replication is asynchronous: a failover can lose recent checkpoints and job records if WAIT is "
-             "forbidden or the promoted replica has not confirmed them, so work can be repeated; to prevent "
-             "that, use three independent servers (docs/stores/redis.md)");
+             "replication is asynchronous: a failover to a replica can lose recent checkpoints and job "
+             "records, so "
+             "work can be repeated; to prevent that, use three independent servers (docs/stores/redis.md)");
     }
 }
 

@@ -7,8 +7,6 @@
  *   2. Read the value from the nodes, and take the newest version.
  *   3. Write the next version to a majority. A read writes back what it found, which repairs nodes that
  *      lost it. A listing skips this step if every node has returned the same value.
- *
- * A single node has no majority to rely on, so the write of a checkpoint then also waits for a replica.
  */
 #include <inttypes.h>
 
@@ -16,7 +14,6 @@
 #include "store/redis/metadata/checkpoint_read.h"
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/worker/broadcast.h"
-#include "store/redis/worker/replica_wait.h"
 
 /*
  * How long a read waits for the remaining nodes after a majority has replied. If that majority has recovered
@@ -40,8 +37,6 @@ struct register_operation {
     struct checkpoint_read checkpoint;
     struct stored_options options;
     struct stored_options listed_options; /* the operator's, for a row of a complete list */
-    struct redis_server *only_server;     /* set if the write must reach one of its replicas */
-    struct replica_wait replica_wait;
 };
 
 static struct str key_of(const struct register_operation *op, enum redis_key which, char *out)
@@ -97,31 +92,10 @@ static void finish(void *user, const char *failure)
     request->done(request);
 }
 
-static void on_replicated(struct replica_wait *wait, const char *failure)
-{
-    finish(CONTAINER_OF(wait, struct register_operation, replica_wait), failure);
-}
-
-/* A success is reported during the reply of `only_server`, which therefore still exists. */
-static void on_written(void *user, const char *failure)
-{
-    struct register_operation *op = user;
-    if (failure != NULL || op->only_server == NULL) {
-        finish(op, failure);
-        return;
-    }
-    op->replica_wait =
-        (struct replica_wait){.key = op->key, .deadline = op->request->deadline, .done = on_replicated};
-    replica_wait_start(op->only_server, &op->replica_wait);
-}
-
 static void write_register(struct register_operation *op, struct resp_argv argv)
 {
-    const struct broadcast broadcast = {.group = op->group,
-                                        .deadline = op->request->deadline,
-                                        .reply = on_reply,
-                                        .done = on_written,
-                                        .user = op};
+    const struct broadcast broadcast = {
+        .group = op->group, .deadline = op->request->deadline, .reply = on_reply, .done = finish, .user = op};
     broadcast_send(&broadcast, argv);
 }
 
@@ -155,11 +129,6 @@ static void write_checkpoint(struct register_operation *op)
                                 checkpoint->sequence, STR_ARG(text));
     if (request->op == OP_SET_CHECKPOINT) {
         command[n++] = arena_format(request->arena, "%" PRIu64, op->lease.lease.token);
-    }
-    if (request->op == OP_SET_CHECKPOINT && op->group->worker->store->deployment.n_nodes == 1 &&
-        op->group->members[0].server != NULL) {
-        op->only_server = op->group->members[0].server;
-        conn_recheck_first(&op->only_server->conn); /* shows whether a replica is connected */
     }
     write_register(op, (struct resp_argv){command, n});
 }

@@ -198,7 +198,7 @@ static void each_way_to_lose_checkpoints_is_named(void **state)
         const char *aof = rows[i].without_aof;
         assert_true(aof != NULL ? strstr(told, aof) != NULL : strstr(told, "AOF") == NULL);
         assert_int_equal(
-            strstr(told, "a failover can lose recent checkpoints and job records") != NULL,
+            strstr(told, "a failover to a replica can lose recent checkpoints and job records") != NULL,
             rows[i].names_failover);
     }
 }
