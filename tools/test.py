@@ -90,7 +90,7 @@ BUILDS: dict[str, dict[str, Any]] = {
     },
 }
 # Takes the place of the release build with --sample, because it compiles several times as fast. `make test` covers the optimized code.
-SAMPLE_BUILD = {"dir": "build-sample", "cc": "cc", "options": ["-Doptimization=0", "-Ddebug=false"], "targets": "installed tests/conformance/server_clock.so"}
+SAMPLE_BUILD = {"dir": "build-sample", "cc": "cc", "options": ["-Doptimization=0", "-Ddebug=false"], "targets": "installed tests/conformance/server_clock.so tests/volatile_disk.so"}
 
 # C tests that start another program, by the beginning of their names. tests/conftest.py skips the Python tests that lack one.
 C_TEST_PROGRAMS = {"conformance-redis": "redis-server", "conformance-postgres": "postgres", "unit-kube-tls": "openssl"}
