@@ -25,11 +25,13 @@ static struct election_request *prepare(struct checkpoint_deletion *self, enum e
                                         void (*done)(struct election_request *step))
 {
     const struct election_request *request = self->request;
+    /* Time is set aside for the resignation, which must follow even a step that has timed out. */
+    int64_t reserved_us = op == OP_RESIGN ? 0 : mono_sub(request->deadline, request->start) / 4;
     self->step = (struct election_request){.op = op,
                                            .kind = request->kind,
                                            .election = request->election,
                                            .start = request->start,
-                                           .deadline = request->deadline,
+                                           .deadline = mono_add_us(request->deadline, -reserved_us),
                                            .arena = request->arena,
                                            .done = done,
                                            .user = self};
