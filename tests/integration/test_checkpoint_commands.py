@@ -159,6 +159,20 @@ def test_set_uses_no_longer_term_than_the_leader(agents: Callable[..., Agent]) -
     holder.end()
 
 
+def test_set_uses_the_shortest_term_in_a_vacant_election(agents: Callable[..., Agent]) -> None:
+    agent = agents(LEASE_MAX_TERM="1s").start()
+    for value in "1", "2":
+        code, _, err = Electctl(agent).run("checkpoints", "set", "vacant", value, "--drain=1s")
+        assert (code, checkpoints.read(agent, "default/vacant")) == (YES, value), err
+
+
+def test_set_suggests_a_term_that_the_agent_accepts(agents: Callable[..., Agent]) -> None:
+    electctl = Electctl(agents(LEASE_MIN_TERM="3s").start())
+    code, _, err = electctl.run("checkpoints", "set", "vacant", "1")
+    assert code == WRONG_USE and "3000" in err and "use --term" in err, err
+    assert electctl.run("checkpoints", "set", "vacant", "1", "--term=3s")[0] == YES
+
+
 def test_an_interrupted_import_can_be_repeated(agent: Agent, start: Start, tmp_path: pathlib.Path) -> None:  # noqa: F811
     campaign(agent, "e7", "ann", LONG)
     file = saved(tmp_path, *({"election": f"e{i}", "value": str(i)} for i in range(300)))

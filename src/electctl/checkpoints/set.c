@@ -6,12 +6,15 @@
 #define TERM_MIN_MS 1000
 #define TERM_MAX_MS 5000
 
-/* A store remembers the terms of recent leases, so a term above the leader's would lengthen a later hold-off. */
+/*
+ * A store remembers the terms of recent leases, so a term above the leader's would lengthen a later hold-off. A vacant
+ * election reports no term, and gets the shortest.
+ */
 static int32_t choose_term_ms(struct ctl_session *session, const char *election)
 {
     (void)session_submit(session, (struct election_request){.op = OP_INFO, .election = str_of(election)});
     int64_t ms = response_number(&session->response, "term");
-    return ms <= 0 || ms > TERM_MAX_MS ? TERM_MAX_MS : ms < TERM_MIN_MS ? TERM_MIN_MS : (int32_t)ms;
+    return ms > TERM_MAX_MS ? TERM_MAX_MS : ms < TERM_MIN_MS ? TERM_MIN_MS : (int32_t)ms;
 }
 
 static void print_result(json_t *target, const char *previous, enum output output)

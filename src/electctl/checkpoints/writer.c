@@ -82,6 +82,9 @@ static const char *advice_for(const struct checkpoint_task *task, enum err err)
     if (err == EA_BAD_METHOD) {
         return "; the address is read-only, like that of a monitor; use --store";
     }
+    if (err == EA_INVALID && str_starts(str_of(task->lease->error.text), STR("term:"))) {
+        return "; use --term";
+    }
     return err == EA_DENIED ? "; use the admin role" : "";
 }
 
