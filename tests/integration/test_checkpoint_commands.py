@@ -173,6 +173,12 @@ def test_set_suggests_a_term_that_the_agent_accepts(agents: Callable[..., Agent]
     assert electctl.run("checkpoints", "set", "vacant", "1", "--term=3s")[0] == YES
 
 
+def test_delete_prints_the_record_of_a_job(agent: Agent) -> None:
+    checkpoints.store(agent, {"default/report": JOB_RECORD + "\n"})
+    code, out, _ = Electctl(agent).run("checkpoints", "delete", "report")
+    assert code == YES and out.endswith(JOB_RECORD + "\\n\n"), out
+
+
 def test_an_interrupted_import_can_be_repeated(agent: Agent, start: Start, tmp_path: pathlib.Path) -> None:  # noqa: F811
     campaign(agent, "e7", "ann", LONG)
     file = saved(tmp_path, *({"election": f"e{i}", "value": str(i)} for i in range(300)))

@@ -36,7 +36,7 @@ static int list(const struct invocation *invocation)
         outcome = checkpoints_fail(invocation, EA_NOT_FOUND,
                                    "no election, job or shard group named \"%s\" has a checkpoint", name);
     } else {
-        checkpoints_print(rows, output);
+        checkpoints_print(rows, output, false);
     }
     json_decref(rows);
     return session_close(&session, outcome);

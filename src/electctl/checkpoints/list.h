@@ -17,7 +17,7 @@ json_t *checkpoints_open(struct ctl_session *session, const struct invocation *i
                          enum direct_access access, const char *kind, const char *name);
 
 /* Prints the rows as a table, or as the JSON that file.h parses. */
-void checkpoints_print(json_t *rows, enum output output);
+void checkpoints_print(json_t *rows, enum output output, bool shows_job_records);
 
 /* Like output_error(), with a formatted message. */
 enum outcome checkpoints_fail(const struct invocation *invocation, enum err err, const char *format, ...)
