@@ -179,6 +179,12 @@ def test_delete_prints_the_record_of_a_job(agent: Agent) -> None:
     assert code == YES and out.endswith(JOB_RECORD + "\\n\n"), out
 
 
+def test_import_rejects_an_empty_export(agent: Agent, tmp_path: pathlib.Path) -> None:
+    (file := tmp_path / "empty.json").write_text(Electctl(agent).run("checkpoints", "-o", "json")[1])
+    code, out, err = Electctl(agent).run("checkpoints", "import", file)
+    assert (code, out) == (WRONG_USE, "") and "no entries" in err and "skip the import" in err, err
+
+
 def test_an_interrupted_import_can_be_repeated(agent: Agent, start: Start, tmp_path: pathlib.Path) -> None:  # noqa: F811
     campaign(agent, "e7", "ann", LONG)
     file = saved(tmp_path, *({"election": f"e{i}", "value": str(i)} for i in range(300)))
@@ -216,6 +222,8 @@ def test_only_an_import_creates_a_store(request: pytest.FixtureRequest, redis: S
 def test_an_export_fails_without_its_agent(agent: Agent) -> None:
     agent.stop()
     assert Electctl(agent).run("checkpoints")[:2] == (UNREACHABLE, "")
+    code, out, err = Electctl(agent).run("checkpoints", "-o", "json")
+    assert (code, err) == (UNREACHABLE, f"electctl: {json.loads(out)['message']}\n")
 
 
 @pytest.mark.thorough

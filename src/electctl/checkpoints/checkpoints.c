@@ -32,6 +32,9 @@ static int list(const struct invocation *invocation)
         checkpoints_open(&session, invocation, DIRECT_READ_ALL, command_selected_kind(invocation), name);
     if (rows == NULL) {
         outcome = output_failure(&session.response, output);
+        if (output == OUTPUT_JSON) { /* The standard output of an export is usually redirected. */
+            (void)output_failure(&session.response, OUTPUT_TEXT);
+        }
     } else if (json_array_size(rows) == 0 && name != NULL) {
         outcome = checkpoints_fail(invocation, EA_NOT_FOUND,
                                    "no election, job or shard group named \"%s\" has a checkpoint", name);

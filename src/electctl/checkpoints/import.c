@@ -53,6 +53,14 @@ static json_t *load(const struct invocation *invocation)
     if (rows == NULL) {
         (void)checkpoints_fail(invocation, EA_INVALID, "cannot import \"%s\": %s", path,
                                errnum != 0 ? strerror(errnum) : problem.p);
+    } else if (json_object_size(rows) == 0) { /* A mistyped path of an embedded store exports nothing. */
+        (void)checkpoints_fail(
+            invocation, EA_INVALID,
+            "cannot import \"%s\": the file has no entries; check that it was exported from "
+            "the right store, or skip the import if you use no checkpoints, jobs or election options",
+            path);
+        json_decref(rows);
+        rows = NULL;
     }
     buf_fini(&text);
     buf_fini(&problem);
