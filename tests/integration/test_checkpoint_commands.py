@@ -185,6 +185,16 @@ def test_import_rejects_an_empty_export(agent: Agent, tmp_path: pathlib.Path) ->
     assert (code, out) == (WRONG_USE, "") and "no entries" in err and "skip the import" in err, err
 
 
+def test_a_deletion_is_not_work_for_a_pause(agent: Agent, start: Start) -> None:  # noqa: F811
+    checkpoints.store(agent, {"default/a": "1"})
+    campaign(agent, "orders.member-0", "ann", 10 * LONG, metadata="2")
+    command = shows(start(BUILD / "electctl", "pause", "--all", "--host", agent.url, "--", "sh", "-c", "echo migrating; read s"), "migrating")
+    assert Electctl(agent).run("checkpoints", "delete", "a")[0] == YES
+    campaign(agent, "b", "election-agent/deleting.0123456789abcdef", LONG)  # This deletion lasts until the pause lists the leaders.
+    command.write_line("")
+    assert command.ended() == YES and "warning" not in command.output, command.output
+
+
 def test_an_interrupted_import_can_be_repeated(agent: Agent, start: Start, tmp_path: pathlib.Path) -> None:  # noqa: F811
     campaign(agent, "e7", "ann", LONG)
     file = saved(tmp_path, *({"election": f"e{i}", "value": str(i)} for i in range(300)))
