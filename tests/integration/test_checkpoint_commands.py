@@ -195,6 +195,24 @@ def test_a_deletion_is_not_work_for_a_pause(agent: Agent, start: Start) -> None:
     assert command.ended() == YES and "warning" not in command.output, command.output
 
 
+def test_set_rejects_a_group_without_checkpoints(site: tuple[Agent, list[str]]) -> None:
+    agent, target = site
+    campaign(agent, "orders.member-3", "bob", LONG, metadata="16")
+    wait_for(lambda: "bob" in Electctl().run("elect", "leaders", *target, host="none")[1], "the member to be listed")
+    code, _, err = command_at()("set", "orders", "600", *target)
+    assert code == WRONG_USE and "is a shard group" in err, err
+    assert command_at()("set", "order", "600", *target)[0] == YES
+
+
+@pytest.mark.parametrize("name, status, message", [
+    ("orders", WRONG_USE, "is a shard group"), ("orders.16-of-16", WRONG_USE, "0 to 15"), ("orders.17-of-16", WRONG_USE, "0 to 15"),
+    ("orders.15-of-16", YES, ""), ("order", YES, ""), ("orders.x", YES, ""), ("orders.x-of-16", YES, ""), ("a/orders.2-of-2", YES, "")])
+def test_set_rejects_a_name_that_no_member_reads(agent: Agent, name: str, status: int, message: str) -> None:
+    campaign(agent, "orders.member-0", "bob", LONG, metadata="16")
+    code, _, err = Electctl(agent).run("checkpoints", "set", name, "600")
+    assert code == status and message in err and bool(checkpoints.listed(agent)) == (status == YES), err
+
+
 def test_an_interrupted_import_can_be_repeated(agent: Agent, start: Start, tmp_path: pathlib.Path) -> None:  # noqa: F811
     campaign(agent, "e7", "ann", LONG)
     file = saved(tmp_path, *({"election": f"e{i}", "value": str(i)} for i in range(300)))

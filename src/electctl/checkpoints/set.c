@@ -1,4 +1,5 @@
 /* electctl checkpoints set. */
+#include "core/shards/name.h"
 #include "electctl/checkpoints/checkpoints.h"
 #include "electctl/checkpoints/list.h"
 #include "electctl/checkpoints/writer.h"
@@ -56,6 +57,34 @@ static int replace(struct ctl_session *session, const char *election, const char
     return status;
 }
 
+/* Returns M if the name is GROUP.N-of-M with N >= M, and otherwise 0. */
+static int exceeded_shard_count(const char *election)
+{
+    const char *dot = strrchr(election, '.');
+    const char *of = dot != NULL ? strstr(dot, "-of-") : NULL;
+    uint64_t index;
+    if (of == NULL || shard_group_check(str_from(election, (size_t)(dot - election)), NULL) != EA_OK ||
+        !str_to_u64(str_from(dot + 1, (size_t)(of - dot - 1)), &index)) {
+        return 0;
+    }
+    int count = shard_count_parse(str_of(of + strlen("-of-")));
+    return index >= (uint64_t)count ? count : 0;
+}
+
+/* Finds a group that has no checkpoint yet. A failed listing is ignored, because the token may cover only the name. */
+static bool has_members(struct ctl_session *session, const char *name)
+{
+    char prefix[NAME_BYTES_MAX + sizeof "." SLOT_PREFIX];
+    struct shard_name slot;
+    (void)snprintf(prefix, sizeof prefix, "%s." SLOT_PREFIX, name);
+    const struct election_request request = {
+        .op = OP_LIST, .kind = str_of(session->kind), .after = str_of(prefix), .page_size = 1};
+    session_read_page(session, &request, str_of(prefix));
+    const json_t *row = json_array_get(json_object_get(session->response.json, "leaders"), 0);
+    return shard_name_parse(str_of(object_text(row, "election")), &slot) && slot.is_slot &&
+           str_eq(slot.group, str_of(name));
+}
+
 int checkpoints_set(const struct invocation *invocation)
 {
     const struct checkpoints_options *options = invocation->command_options;
@@ -70,6 +99,12 @@ int checkpoints_set(const struct invocation *invocation)
         str_of(options->expected).n == 0) {
         return (int)checkpoints_fail(invocation, EA_INVALID, "--if: must not be empty");
     }
+    int count = exceeded_shard_count(election);
+    if (count > 0) {
+        return (int)checkpoints_fail(invocation, EA_INVALID,
+                                     "\"%s\" is not a shard; the shards are numbered from 0 to %d", election,
+                                     count - 1);
+    }
     struct ctl_session session;
     json_t *rows =
         checkpoints_open(&session, invocation, DIRECT_CHANGE_ALL, invocation->global->kind, election);
@@ -81,6 +116,10 @@ int checkpoints_set(const struct invocation *invocation)
         status = (int)checkpoints_fail(invocation, EA_INVALID,
                                        "\"%s\" is a shard group; specify one shard, such as \"%s\"", election,
                                        object_text(first, "election"));
+    } else if (first == NULL && has_members(&session, election)) {
+        status = (int)checkpoints_fail(
+            invocation, EA_INVALID, "\"%s\" is a shard group; specify one shard, as in \"%s.INDEX-of-COUNT\"",
+            election, election);
     } else {
         status = replace(&session, election, value, object_text(first, "value"));
     }
