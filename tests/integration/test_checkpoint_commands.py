@@ -159,6 +159,60 @@ def test_set_uses_no_longer_term_than_the_leader(agents: Callable[..., Agent]) -
     holder.end()
 
 
+def test_set_uses_the_shortest_term_in_a_vacant_election(agents: Callable[..., Agent]) -> None:
+    agent = agents(LEASE_MAX_TERM="1s").start()
+    for value in "1", "2":
+        code, _, err = Electctl(agent).run("checkpoints", "set", "vacant", value, "--drain=1s")
+        assert (code, checkpoints.read(agent, "default/vacant")) == (YES, value), err
+
+
+def test_set_suggests_a_term_that_the_agent_accepts(agents: Callable[..., Agent]) -> None:
+    electctl = Electctl(agents(LEASE_MIN_TERM="3s").start())
+    code, _, err = electctl.run("checkpoints", "set", "vacant", "1")
+    assert code == WRONG_USE and "3000" in err and "use --term" in err, err
+    assert electctl.run("checkpoints", "set", "vacant", "1", "--term=3s")[0] == YES
+
+
+def test_delete_prints_the_record_of_a_job(agent: Agent) -> None:
+    checkpoints.store(agent, {"default/report": JOB_RECORD + "\n"})
+    code, out, _ = Electctl(agent).run("checkpoints", "delete", "report")
+    assert code == YES and out.endswith(JOB_RECORD + "\\n\n"), out
+
+
+def test_import_rejects_an_empty_export(agent: Agent, tmp_path: pathlib.Path) -> None:
+    (file := tmp_path / "empty.json").write_text(Electctl(agent).run("checkpoints", "-o", "json")[1])
+    code, out, err = Electctl(agent).run("checkpoints", "import", file)
+    assert (code, out) == (WRONG_USE, "") and "no entries" in err and "skip the import" in err, err
+
+
+def test_a_deletion_is_not_work_for_a_pause(agent: Agent, start: Start) -> None:  # noqa: F811
+    checkpoints.store(agent, {"default/a": "1"})
+    campaign(agent, "orders.member-0", "ann", 10 * LONG, metadata="2")
+    command = shows(start(BUILD / "electctl", "pause", "--all", "--host", agent.url, "--", "sh", "-c", "echo migrating; read s"), "migrating")
+    assert Electctl(agent).run("checkpoints", "delete", "a")[0] == YES
+    campaign(agent, "b", "election-agent/deleting.0123456789abcdef", LONG)  # This deletion lasts until the pause lists the leaders.
+    command.write_line("")
+    assert command.ended() == YES and "warning" not in command.output, command.output
+
+
+def test_set_rejects_a_group_without_checkpoints(site: tuple[Agent, list[str]]) -> None:
+    agent, target = site
+    campaign(agent, "orders.member-3", "bob", LONG, metadata="16")
+    wait_for(lambda: "bob" in Electctl().run("elect", "leaders", *target, host="none")[1], "the member to be listed")
+    code, _, err = command_at()("set", "orders", "600", *target)
+    assert code == WRONG_USE and "is a shard group" in err, err
+    assert command_at()("set", "order", "600", *target)[0] == YES
+
+
+@pytest.mark.parametrize("name, status, message", [
+    ("orders", WRONG_USE, "is a shard group"), ("orders.16-of-16", WRONG_USE, "0 to 15"), ("orders.17-of-16", WRONG_USE, "0 to 15"),
+    ("orders.15-of-16", YES, ""), ("order", YES, ""), ("orders.x", YES, ""), ("orders.x-of-16", YES, ""), ("a/orders.2-of-2", YES, "")])
+def test_set_rejects_a_name_that_no_member_reads(agent: Agent, name: str, status: int, message: str) -> None:
+    campaign(agent, "orders.member-0", "bob", LONG, metadata="16")
+    code, _, err = Electctl(agent).run("checkpoints", "set", name, "600")
+    assert code == status and message in err and bool(checkpoints.listed(agent)) == (status == YES), err
+
+
 def test_an_interrupted_import_can_be_repeated(agent: Agent, start: Start, tmp_path: pathlib.Path) -> None:  # noqa: F811
     campaign(agent, "e7", "ann", LONG)
     file = saved(tmp_path, *({"election": f"e{i}", "value": str(i)} for i in range(300)))
@@ -196,6 +250,8 @@ def test_only_an_import_creates_a_store(request: pytest.FixtureRequest, redis: S
 def test_an_export_fails_without_its_agent(agent: Agent) -> None:
     agent.stop()
     assert Electctl(agent).run("checkpoints")[:2] == (UNREACHABLE, "")
+    code, out, err = Electctl(agent).run("checkpoints", "-o", "json")
+    assert (code, err) == (UNREACHABLE, f"electctl: {json.loads(out)['message']}\n")
 
 
 @pytest.mark.thorough
