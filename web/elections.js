@@ -80,7 +80,7 @@ export class Elections {
       this.ahead = time - Date.now();
       for (const election of this.all.values()) {
         if (election.seen !== this.generation && election.leader) {
-          Object.assign(election, { leader: '', token: '', since: 0, ends: 0, read: false, hasHistory: false, taken });
+          Object.assign(election, { leader: '', token: '', since: 0, ends: 0, read: false, hasHistory: false, hasVanished: true, taken });
         }
       }
       return null;
@@ -99,7 +99,7 @@ export class Elections {
       return null;
     }
     if (event.action === 'vacant') {
-      if (election.leader) election.hasHistory = false;
+      if (election.leader) Object.assign(election, { hasHistory: false, hasVanished: true });
       Object.assign(election, { leader: '', token: '', ends: 0, read: false, waitingUntil: Date.now() + WAITING });
       return null;
     }
@@ -132,7 +132,7 @@ export class Elections {
     if (election.taken > taken) return info;
     if (info.blocked === 'hold_off' && !info.leader && info.candidates.length) election.waitingUntil = Date.now() + WAITING;
     Object.assign(election, {
-      read: true, hasHistory: true, leader: info.leader, metadata: info.metadata, token: info.leader ? info.token : '', term: info.term || election.term,
+      read: true, hasHistory: true, hasVanished: false, leader: info.leader, metadata: info.metadata, token: info.leader ? info.token : '', term: info.term || election.term,
       overdueAt: info.term && this.now() - Date.parse(info.renewed_at) > info.term ? Date.parse(info.renewed_at) + info.term : 0,
       blocked: info.blocked, blockedUntil: Number(info.blocked_for) ? this.now() + Number(info.blocked_for) : 0,
       since: Date.parse(info.elected_at) || election.changes.at(-1)?.time || (!info.leader && election.since) || 0,
@@ -203,6 +203,11 @@ export class Elections {
   // Fencing tokens follow the clock, so the lowest one belongs to the oldest lease of any pause.
   longestPaused() {
     return this.paused([...this.all.values()]).reduce((a, b) => (a && Number(a.token) <= Number(b.token) ? a : b), null);
+  }
+
+  // A snapshot omits a lease that has ended. Only the history shows whether it expired, which lacksLeader() depends on.
+  vanished() {
+    return [...this.all.values()].filter(({ hasVanished, leader }) => hasVanished && !leader);
   }
 
   // A group replaces its shards, at the position of the first one.

@@ -136,7 +136,8 @@ export class List {
     const now = this.elections.now();
     const unread = ({ shards, members }) => shards.filter((shard) => !shard.hasHistory && (shard.leader || shard.changes.length || !members.length));
     const paused = this.elections.longestPaused(); // The summary shows its age, even if its row is out of sight.
-    for (const election of [...(paused && !paused.read ? [paused] : []), ...[...this.visible].flatMap((e) => (e.shards ? unread(e) : e))]) {
+    const inSight = [...this.visible].flatMap((e) => (e.shards ? unread(e) : e));
+    for (const election of [...(paused && !paused.read ? [paused] : []), ...inSight, ...this.elections.vanished()]) {
       if (this.asking >= AT_ONCE) return;
       const pause = election.read ? Math.max(PAUSE, Math.min(10e3, election.leader ? election.term / 4 : Infinity)) : PAUSE;
       const due = now - (election.asked || 0) > pause;
@@ -163,7 +164,7 @@ export class List {
       election.metadata = answer.metadata;
       this.elections.left(election, answer.expires_in);
     } catch (error) {
-      if (error.code === 'NOT_FOUND') Object.assign(election, { read: true, hasHistory: true, blocked: '' }); // nothing is known of it any more
+      if (error.code === 'NOT_FOUND') Object.assign(election, { read: true, hasHistory: true, hasVanished: false, blocked: '' }); // nothing is known of it any more
     }
   }
 }

@@ -1,10 +1,12 @@
 // Follows the changes of all elections, and reconnects after a failure.
 //
-// Without HTTP/2, all tabs share six connections to an agent. Only the tab that was shown last therefore keeps its stream open.
+// Without HTTP/2, all tabs share six connections to an agent. Only the three tabs that were shown last then keep their streams open.
 // The others read a snapshot every few seconds while they are visible.
 import { events } from './api.js';
 
 const PATH = 'elections/*/events?include_vacant=true';
+const STREAMS_MAX = 3;
+const IS_MULTIPLEXED = /^h[23]/.test(performance.getEntriesByType('navigation')[0]?.nextHopProtocol);
 const POLL_MS = 2e3;
 const RETRY_MS = 500;
 const RETRY_MAX_MS = 10e3;
@@ -21,7 +23,10 @@ const NO_FAILURE = new Error('the page closed the event stream');
 export class Stream {
   controller = new AbortController();
   tabs = new BroadcastChannel('stream');
-  claimedAt = 0; // When this tab took over the open stream, or 0 if another tab has it.
+  id = Math.random(); // Also breaks ties between tabs.
+  shownAt = this.id;
+  /** @type {Map<number, number>} */
+  others = new Map(); // When each other tab was last shown, by its ID.
   isComplete = false; // Whether the open stream has delivered its snapshot.
   wake = () => {};
 
@@ -29,27 +34,36 @@ export class Stream {
   constructor(listener) {
     this.listener = listener;
     this.tabs.addEventListener('message', ({ data }) => this.onClaim(data));
-    document.addEventListener('visibilitychange', () => this.claim());
-    addEventListener('pagehide', () => { if (this.claimedAt) this.tabs.postMessage(0); });
+    document.addEventListener('visibilitychange', () => { if (!document.hidden) this.claim(); });
+    addEventListener('pagehide', () => this.tabs.postMessage({ id: this.id, shownAt: null }));
+  }
+
+  get keepsStream() {
+    return IS_MULTIPLEXED || [...this.others.values()].filter((time) => time > this.shownAt).length < STREAMS_MAX;
+  }
+
+  announce() {
+    this.tabs.postMessage({ id: this.id, shownAt: this.shownAt });
   }
 
   claim() {
-    if (document.hidden) return;
-    this.claimedAt = Date.now() + Math.random(); // The fraction breaks ties.
-    this.tabs.postMessage(this.claimedAt);
+    if (!document.hidden) this.shownAt = Date.now() + this.id;
+    this.announce();
     this.wake();
   }
 
-  /** @param {number} time When another tab claimed the stream, or 0 if that tab has closed. */
-  onClaim(time) {
-    if (!time) {
-      this.claim();
-    } else if (time < this.claimedAt) {
-      this.tabs.postMessage(this.claimedAt);
-    } else if (this.claimedAt) {
-      this.claimedAt = 0;
-      if (this.isComplete) this.controller.abort(NO_FAILURE);
+  /** @param {{id: number, shownAt: number | null}} tab Another tab. It has closed if `shownAt` is null. */
+  onClaim({ id, shownAt }) {
+    const keptStream = this.keepsStream;
+    if (shownAt === null) {
+      this.others.delete(id);
+    } else {
+      if (!this.others.has(id)) this.announce();
+      this.others.set(id, shownAt);
     }
+    if (this.keepsStream === keptStream) return;
+    if (this.keepsStream) this.wake();
+    else if (this.isComplete) this.controller.abort(NO_FAILURE);
   }
 
   /** Reads a new snapshot. */
@@ -78,7 +92,7 @@ export class Stream {
       for await (const event of events(PATH, this.listener.alive, this.controller)) {
         this.listener.take(event);
         this.isComplete ||= event.action === 'complete';
-        if (this.isComplete && !this.claimedAt) return null;
+        if (this.isComplete && !this.keepsStream) return null;
       }
       return new Error('the agent closed the event stream');
     } catch (error) {
@@ -94,10 +108,10 @@ export class Stream {
       if (failure) {
         this.listener.interrupt(failure);
         await this.sleep(retry * (0.75 + Math.random() / 2));
-      } else if (!this.claimedAt) {
+      } else if (!this.keepsStream) {
         await this.sleep(POLL_MS);
       }
-      if (document.hidden && !this.claimedAt) {
+      if (document.hidden && !this.keepsStream) {
         this.listener.interrupt(null);
         await this.sleep(Infinity);
       }

@@ -111,19 +111,59 @@ def test_an_empty_store_gives_the_hint_about_the_key_prefix(store, agents, chrom
     server.stop()
 
 
-@pytest.mark.parametrize("kind", ["tab", "window"])
-def test_ten_tabs_work(agent, chromium, request, kind):  # noqa: F811
+def close_other_tabs(browser, first):
+    for handle in set(browser.window_handles) - {first}:
+        browser.switch_to.window(handle)
+        browser.close()
+    browser.switch_to.window(first)
+
+
+@pytest.fixture
+def first_tab(chromium):  # noqa: F811
     first = chromium.current_window_handle
-
-    def close_others():
-        for handle in set(chromium.window_handles) - {first}:
-            chromium.switch_to.window(handle)
-            chromium.close()
-        chromium.switch_to.window(first)
-        chromium.set_page_load_timeout(300)
-
-    request.addfinalizer(close_others)
     chromium.set_page_load_timeout(30)
+    yield first
+    close_other_tabs(chromium, first)
+    chromium.set_page_load_timeout(300)
+
+
+def open_tabs(browser, url, count):
+    for _ in range(count):
+        browser.switch_to.new_window("tab")
+        Page(browser, url)
+
+
+def wait_for_streams(agent, count):
+    wait_for(lambda: agent.metric("election_agent_streams", type="observe") == count, f"{count} streams")
+
+
+def test_three_tabs_keep_their_streams(agent, chromium, first_tab):  # noqa: F811
+    page = Page(chromium, agent.url + "/")
+    open_tabs(chromium, agent.url + "/", 2)
+    campaign(agent, "job", "ann", 1000)
+    page.shows(job="No leader")
+    wait_for_streams(agent, 3)
+    chromium.switch_to.window(first_tab)
+    page.shows(job="No leader")
+    page.until(lambda: "Without leader\n1" in page.text("#figures"), "the expired lease")
+
+
+def test_a_tab_without_a_stream_finds_an_expired_lease_out_of_sight(agent, chromium, first_tab):  # noqa: F811
+    for name in *(f"e{i:02}" for i in range(60)), "job", "resigned":
+        campaign(agent, name, "ann")
+    page = Page(chromium, agent.url + "/")
+    open_tabs(chromium, agent.url + "/", 3)
+    wait_for_streams(agent, 3)
+    for name in "job", "resigned":
+        agent.json("DELETE", f"/election/{name}", {"leader": "ann"})
+    campaign(agent, "job", "ann", 1000)
+    page.until(lambda: "Without leader\n1" in page.text("#figures"), "the lease to expire")
+    chromium.switch_to.window(first_tab)
+    page.until(lambda: "With leader\n60\nWithout leader\n1\n" in page.text("#figures"), "the expired lease")
+
+
+@pytest.mark.parametrize("kind", ["tab", "window"])
+def test_ten_tabs_work(agent, chromium, first_tab, kind):  # noqa: F811
     campaign(agent, "job", "ann")
     for i in range(10):
         if i:
@@ -136,5 +176,6 @@ def test_ten_tabs_work(agent, chromium, request, kind):  # noqa: F811
         chromium.switch_to.window(handle)
         page.shows(job="bob", other="cleo")
         page.until(lambda: page.text("#touch") == "Live" and "bob" in page.text("#one .now"), "the new leader")
-    close_others()
-    page.until(lambda: agent.metric("election_agent_streams", type="observe") == 1, "the last tab to open its stream")
+    wait_for_streams(agent, 3)
+    close_other_tabs(chromium, first_tab)
+    wait_for_streams(agent, 1)
