@@ -95,6 +95,7 @@ export class Actions {
     } catch (error) {
       text = error.mayComplete ? `No response from the agent (${error.message}). The handover may still complete, and the work may still be running.`
         : `Failed: ${error.message}`;
+      if (error.advice) text += ` ${error.advice}`;
       if (error.status === 403) this.permissions = null;
       refused(error);
     }

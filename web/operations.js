@@ -86,22 +86,54 @@ export async function handOver(election, body) {
 }
 
 /**
+ * Resigns as the placeholder after a handover that got no response, and may have completed.
+ * @type {(election: Election, from: string, error: Error) => Promise<Result>}
+ */
+async function recoverStepDown(election, from, error) {
+  try {
+    await send(election, 'DELETE', { leader: PLACEHOLDER });
+  } catch {
+    throw Object.assign(error, { advice: `If ${PLACEHOLDER} becomes the leader, use "Force resign" so that a candidate can take over.` });
+  }
+  return {
+    text: `${from} has stepped down, and ${PLACEHOLDER} has resigned.`,
+    warning: `the handover got no response (${error.message}), so the work of ${from} may still be running.`,
+  };
+}
+
+/**
  * Hands the lease to a placeholder, which then resigns. The agents leave the vacancy to another replica.
  * @type {(election: Election & {term: number}, from: string, drain: number) => Promise<Result>}
  */
-export async function stepDown(election, from, drain) {
+async function passThroughPlaceholder(election, from, drain) {
   const before = await send(election, 'GET');
   // The leader must not stop unless the placeholder may resign. No lease has the token 1.
   await send(election, 'DELETE', { leader: PLACEHOLDER, token: '1' }).catch((/** @type {Refused} */ error) => {
     if (error.status === 403) throw error;
   });
-  const warning = await transfer(election, before, { leader: PLACEHOLDER, from, term: PLACEHOLDER_TERM_MS, drain });
+  let warning;
+  try {
+    warning = await transfer(election, before, { leader: PLACEHOLDER, from, term: PLACEHOLDER_TERM_MS, drain });
+  } catch (error) {
+    if (!error.mayComplete) throw error;
+    return recoverStepDown(election, from, error);
+  }
   try {
     await send(election, 'DELETE', { leader: PLACEHOLDER }).catch(allowNoLeader);
     return { text: `${from} has stepped down.`, warning };
   } catch (error) {
     return { text: `${from} has stepped down, but no candidate can lead until the lease of ${PLACEHOLDER} expires: ${error.message}.`, warning };
   }
+}
+
+/**
+ * The browser asks before it leaves the page, because the placeholder would then keep the lease until it expired.
+ * @type {typeof passThroughPlaceholder}
+ */
+export function stepDown(election, from, drain) {
+  const guard = (/** @type {Event} */ event) => event.preventDefault();
+  addEventListener('beforeunload', guard);
+  return passThroughPlaceholder(election, from, drain).finally(() => removeEventListener('beforeunload', guard));
 }
 
 /** @type {(election: Election, lease: Lease) => Promise<Result>} */

@@ -248,3 +248,31 @@ def test_actions_are_offered_only_where_they_are_allowed(store, chromium, tmp_pa
     page.until(lambda: page.buttons() == offered, f"the buttons {offered}")
     assert page.text("#one [data-key='Fencing token'] dd") in lease
     assert sum("permission denied" in event.get("why", "") for event in agent.events()) <= 2  # The page does not repeat its check.
+
+
+def test_leaving_the_page_requires_confirmation_during_a_step_down(agent, chromium):  # noqa: F811
+    # WebDriver accepts the browser's question by itself, so the test checks whether the page requests it.
+    is_guarded = "return !dispatchEvent(new Event('beforeunload', { cancelable: true }))"
+    campaign(agent, "job", "ann")
+    page = open_job(chromium, agent)
+    page.press("Step down")
+    page.confirm()
+    page.reports("Waiting for ann to stop")
+    assert chromium.execute_script(is_guarded)
+    stop_when_drained(agent, "ann")
+    page.reports("ann has stepped down.")
+    assert not chromium.execute_script(is_guarded)
+
+
+@pytest.mark.parametrize("has_completed", [True, False])
+def test_the_placeholder_resigns_after_a_lost_response(agent, chromium, has_completed):  # noqa: F811
+    campaign(agent, "job", "ann")
+    page = open_job(chromium, agent)
+    intercept(page, "if (method === 'PUT') { %s return new Response('', { status: 504 }); }" % ("await real(url, options);" if has_completed else ""))
+    page.press("Step down")
+    page.confirm()
+    if has_completed:
+        stop_when_drained(agent, "ann")
+    result = page.reports("may still be running")
+    assert leader(agent) == ("" if has_completed else "ann")
+    assert f"{PLACEHOLDER} {'has resigned' if has_completed else 'becomes the leader'}" in result
