@@ -111,9 +111,14 @@ async function passThroughPlaceholder(election, from, drain) {
   await send(election, 'DELETE', { leader: PLACEHOLDER, token: '1' }).catch((/** @type {Refused} */ error) => {
     if (error.status === 403) throw error;
   });
+  const transferFor = (/** @type {number} */ term) => transfer(election, before, { leader: PLACEHOLDER, from, term, drain });
   let warning;
   try {
-    warning = await transfer(election, before, { leader: PLACEHOLDER, from, term: PLACEHOLDER_TERM_MS, drain });
+    warning = await transferFor(PLACEHOLDER_TERM_MS).catch((/** @type {Refused} */ error) => {
+      // lease.min_term or lease.max_term can exclude the placeholder's term.
+      if (error.status !== 400 || !error.message.startsWith('term:') || !election.term) throw error;
+      return transferFor(election.term);
+    });
   } catch (error) {
     if (!error.mayComplete) throw error;
     return recoverStepDown(election, from, error);

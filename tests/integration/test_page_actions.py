@@ -276,3 +276,17 @@ def test_the_placeholder_resigns_after_a_lost_response(agent, chromium, has_comp
     result = page.reports("may still be running")
     assert leader(agent) == ("" if has_completed else "ann")
     assert f"{PLACEHOLDER} {'has resigned' if has_completed else 'becomes the leader'}" in result
+
+
+@pytest.mark.parametrize("limit, term", [({"LEASE_MIN_TERM": "15s"}, 60000), ({"LEASE_MAX_TERM": "8s"}, 8000)])
+def test_a_step_down_works_if_the_term_of_the_placeholder_is_not_allowed(agents, chromium, limit, term):  # noqa: F811
+    agent = agents(**limit).start()
+    with Events(agent, f"/election/default/job/hold?candidate=ann&term={term}", "-X", "POST"):
+        wait_for(lambda: leader(agent) == "ann", "the leader")
+        page = open_job(chromium, agent)
+        page.all("#one [name=wait]")[0].send_keys(BACKSPACE, BACKSPACE, "8")
+        page.press("Step down")
+        page.confirm()
+        wait_for(lambda: agent.json("PATCH", "/election/job", {"leader": "ann", "term": term})[0] == 409, "the drain")
+        agent.json("DELETE", "/election/job", {"leader": "ann"})
+        page.reports("ann has stepped down.")

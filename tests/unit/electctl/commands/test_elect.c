@@ -223,6 +223,34 @@ static void a_step_down_stops_at_the_first_failure(void **state)
     script_check(rows, ARRAY_LENGTH(rows));
 }
 
+#define BAD_TERM GET LEASE, PROBE NOT_FOUND, "PUT *'term':10000 -> 400 {'message':'term: out of range'}"
+
+static void a_step_down_retries_a_rejected_term_with_that_of_the_leader(void **state)
+{
+    static const struct script_row rows[] = {
+        {"elect step-down e",
+         {BAD_TERM, INFO "200 {'term':15000}", "PUT *'term':15000*'drain':10000} -> 200 {}", STOPPED,
+          "DELETE -> 200 {}"},
+         0,
+         "* has stepped down\n"},
+        {"elect step-down e",
+         {BAD_TERM, INFO "200 {'term':5000}", "PUT *'term':5000*'drain':5000} -> 200 {}", STOPPED,
+          "DELETE -> 200 {}"},
+         0,
+         "* has stepped down\n"},
+        {"elect step-down e --drain 7s",
+         {BAD_TERM, INFO "200 {'term':5000}", "PUT *'drain':7000} -> " UNAVAILABLE},
+         3,
+         "electctl: no quorum\n"},
+        {"elect step-down e", {BAD_TERM, INFO UNAVAILABLE}, 2, "electctl: term: out of range\n"},
+        {"elect step-down e",
+         {GET LEASE, PROBE NOT_FOUND, "PUT -> 400 {'message':'drain: out of range'}"},
+         2,
+         "electctl: drain: out of range\n"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -235,6 +263,7 @@ int main(void)
         cmocka_unit_test(a_terminal_is_warned_if_two_leaders_can_overlap),
         cmocka_unit_test(a_handover_keeps_its_condition),
         cmocka_unit_test(a_step_down_stops_at_the_first_failure),
+        cmocka_unit_test(a_step_down_retries_a_rejected_term_with_that_of_the_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
