@@ -1,5 +1,5 @@
 // The form with which an operator changes the leader of one election. It outlives the dialog, so a result stays with its election.
-import { by, clock, h, link, say, span } from './dom.js';
+import { by, clock, h, link, say, seconds, span } from './dom.js';
 import { handOver, readPermissions, resign, stepDown } from './operations.js';
 import { patch } from './patch.js';
 import { refused } from './signin.js';
@@ -43,7 +43,6 @@ export class Actions {
   /** Returns the element for a dialog that is being opened. */
   open() {
     this.banner.remove();
-    this.waiting = new Waiting();
     this.hide();
     return this.node;
   }
@@ -113,9 +112,11 @@ export class Actions {
     const to = this.to.value;
     const drain = Number(this.wait.value) * 1000;
     const term = this.election.term || DEFAULT_TERM_MS;
+    const age = this.waiting.unconfirmed.get(to);
+    const state = age ? `was last seen ${seconds(age)} ago` : 'is not known to be waiting';
     const warnings = [];
     if (to === leader) warnings.push(`"${to}" is already the leader.`);
-    else if (!this.suggested.includes(to)) warnings.push(`"${to}" is not known to be waiting. If no process uses this name, no work is done for ${span(term)}.`);
+    else if (!this.suggested.includes(to)) warnings.push(`"${to}" ${state}. If no process uses this name, no work is done for ${span(term)}.`);
     if (leader && !drain) warnings.push(`Without a drain timeout, ${leader} may keep acting as leader until its lease expires.`);
     if (warnings.length && !confirm([`Hand over to ${to}?`, ...warnings].join('\n\n'))) return;
     this.report(handOver(this.election, { leader: to, term, drain, ...(leader ? { from: leader, token } : {}) }), drain);

@@ -2,6 +2,7 @@
 
 // A candidate that waits at the responding agent is seen at every read, and one at another agent every 10 to 20 s.
 const FRESH_MS = 3e3;
+const READ_MS = 1e3; // how often an open dialog reads its election
 const LIVE_MS = 25e3; // as in src/electctl/candidate_name.c
 
 /**
@@ -19,6 +20,9 @@ const isFormerLeader = ({ name, last_seen: seen }, events) => events.some(({ at,
 export class Waiting {
   /** @type {Map<string, {seen: number, interval: number}>} */
   sightings = new Map();
+  /** @type {Map<string, number>} */
+  unconfirmed = new Map(); // The age of the only sighting of each candidate that may be waiting at another agent.
+  readAt = 0;
 
   /**
    * Returns the names of the waiting candidates. One stops counting when it has missed two of its usual sightings.
@@ -28,12 +32,20 @@ export class Waiting {
     this.sightings = new Map(candidates.map(({ name, last_seen: text }) => {
       const seen = Date.parse(text);
       const before = this.sightings.get(name) ?? { seen, interval: 0 };
-      return [name, { seen: Math.max(seen, before.seen), interval: Math.max(before.interval, seen - before.seen) }];
+      // Sightings are missed while the dialog is closed, so that time must not count as an interval.
+      const interval = Math.min(seen, this.readAt + READ_MS) - before.seen;
+      return [name, { seen: Math.max(seen, before.seen), interval: Math.max(before.interval, interval) }];
     }));
-    return candidates.filter((candidate) => {
-      const { seen, interval } = this.sightings.get(candidate.name);
-      const isLive = now - seen <= Math.min(LIVE_MS, FRESH_MS + 2 * interval);
-      return isLive && !candidate.leading && !candidate.name.startsWith('electctl/') && !isFormerLeader(candidate, events);
-    }).map(({ name }) => name).sort();
+    this.readAt = now;
+    this.unconfirmed.clear();
+    const waiting = [];
+    for (const candidate of candidates) {
+      const { name, leading } = candidate;
+      const { seen, interval } = this.sightings.get(name);
+      if (now - seen > LIVE_MS || leading || name.startsWith('electctl/') || isFormerLeader(candidate, events)) continue;
+      if (now - seen <= FRESH_MS + 2 * interval) waiting.push(name);
+      else if (!interval) this.unconfirmed.set(name, now - seen);
+    }
+    return waiting.sort();
   }
 }

@@ -79,7 +79,7 @@ def test_only_waiting_candidates_are_suggested(store, chromium):  # noqa: F811
         page = open_job(chromium, agent)
         page.until(lambda: suggestions(page) == ["bob"], "the waiting candidate alone")
         assert "stopped" in page.text("#one .candidates")
-        for name, warning in ("stopped", "not known to be waiting"), ("mistyped", "not known to be waiting"), ("ann", "already the leader"):
+        for name, warning in ("stopped", "If no process uses this name"), ("mistyped", "not known to be waiting"), ("ann", "already the leader"):
             hand_over(page, name)
             assert warning in chromium.switch_to.alert.text
             chromium.switch_to.alert.dismiss()
@@ -104,6 +104,7 @@ def test_a_candidate_at_another_agent_is_suggested(store, chromium):  # noqa: F8
     ([(0, 10), (10, 32)], {}, None, True),
     ([(0, 10), (10, 34)], {}, None, False),
     ([(0, 20), (20, 46)], {}, None, False),
+    ([(0, 0), (60, 60), (60, 66)], {}, None, False),  # The dialog was closed for a minute.
     ([(9, 9), (0, 10)], {}, None, True),  # Another agent has an older sighting.
     ([0], {"leading": True}, None, False),
     ([0], {"name": "electctl/pause@host.0123abcd"}, None, False),
@@ -290,3 +291,31 @@ def test_a_step_down_works_if_the_term_of_the_placeholder_is_not_allowed(agents,
         wait_for(lambda: agent.json("PATCH", "/election/job", {"leader": "ann", "term": term})[0] == 409, "the drain")
         agent.json("DELETE", "/election/job", {"leader": "ann"})
         page.reports("ann has stepped down.")
+
+
+def reopen(page):
+    page.driver.execute_script("document.getElementById('one').close()")
+    page.until(lambda: "#" not in page.driver.current_url, "the list")
+    page.driver.execute_script("location.hash = '#default/job'")
+
+
+def test_sightings_of_a_candidate_outlive_the_dialog(agent, chromium):  # noqa: F811
+    campaign(agent, "job", "ann")
+    page = open_job(chromium, agent)
+    intercept(page, """if (url.pathname === '/elections/default/job') {
+        const info = await (await real(url, options)).json();
+        window.seen ??= Date.now() - 10e3;
+        info.candidates.push({ name: 'bob', priority: 1, leading: false, last_seen: new Date(seen).toISOString() });
+        return Response.json(info);
+    }""")
+    page.until(lambda: "bob" in page.text("#one .candidates"), "the first sighting")
+    assert suggestions(page) == []
+    hand_over(page, "bob")
+    question = chromium.switch_to.alert.text
+    chromium.switch_to.alert.dismiss()
+    assert '"bob" was last seen' in question
+    chromium.execute_script("seen = Date.now() - 4e3")
+    page.until(lambda: suggestions(page) == ["bob"], "the second sighting")
+    reopen(page)
+    page.until(page.buttons, "the actions")
+    assert suggestions(page) == ["bob"]
