@@ -43,6 +43,7 @@ export class Actions {
   /** Returns the element for a dialog that is being opened. */
   open() {
     this.banner.remove();
+    if (this.permissions?.denied) this.permissions = null; // The caller may have been given a role since.
     this.hide();
     return this.node;
   }

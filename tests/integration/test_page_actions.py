@@ -1,4 +1,6 @@
 """Handovers, step-downs and resignations from the status page, in Chromium."""
+import signal
+
 import pytest
 
 from harness.agent import free_port, wait_for
@@ -319,3 +321,19 @@ def test_sightings_of_a_candidate_outlive_the_dialog(agent, chromium):  # noqa: 
     reopen(page)
     page.until(page.buttons, "the actions")
     assert suggestions(page) == ["bob"]
+
+
+def test_a_denial_is_checked_again_when_the_dialog_is_opened(agents, chromium, tmp_path):  # noqa: F811
+    callers = Callers(tmp_path / "tokens", user="observer *", root="admin *")
+    agent = agents(AUTH_TOKENS_FILE=callers.path).start()
+    agent.http("POST", "/election/job", {"candidate": "ann", "term": TERM_MS}, callers.header("root"))
+    page = Page(chromium, agent.url + "/", callers.tokens["user"])
+    chromium.execute_script("location.hash = '#default/job'")
+    page.wait_for_requests("/elections/default/job", 4)
+    assert page.buttons() == []
+    callers.lines["user"] = callers.lines["user"].replace("observer", "admin")
+    callers.write()
+    agent.signal(signal.SIGHUP)
+    wait_for(lambda: agent.http("POST", "/election/other", {"candidate": "ann", "term": TERM_MS}, callers.header("user"))[0] == 200, "the role")
+    reopen(page)
+    page.until(lambda: page.buttons() == ALL, "the actions")
