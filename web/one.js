@@ -16,6 +16,8 @@ const BLOCKS = {
   standby: 'This agent is in standby and grants no leases.',
 };
 
+const CHECKPOINT_MS = 5e3;
+
 const fact = (term, ...text) => h('div', { 'data-key': term }, h('dt', {}, term), h('dd', {}, ...text));
 
 const OPTIONS = [['Fail-back delay', 'fail_back_delay'], ['Minimum tenure', 'min_tenure'], ['Lock delay', 'lock_delay']];
@@ -23,6 +25,7 @@ const OPTIONS = [['Fail-back delay', 'fail_back_delay'], ['Minimum tenure', 'min
 export class One {
   kind = '';
   name = '';
+  checkpointDueAt = 0;
   forms = new Map(); // the Actions of each election that has been opened
 
   constructor(elections) {
@@ -58,6 +61,7 @@ export class One {
     const key = `${this.kind}/${this.name}`;
     if (!this.forms.has(key)) this.forms.set(key, new Actions({ kind: this.kind, name: this.name, term: 0 }, () => this.refresh()));
     this.actions = this.forms.get(key);
+    this.checkpointDueAt = 0;
     const part = (id, ...inside) => (this[id] = h('div', { className: id }, ...inside));
     this.dialog.replaceChildren(
       h('header', {}, h('h2', { id: 'one-title', tabIndex: -1, autofocus: true }, this.name, this.kind === 'default' ? '' : h('small', {}, this.kind)),
@@ -72,7 +76,6 @@ export class One {
     const { kind, name } = this;
     const isShown = () => this.kind === kind && this.name === name;
     const isJob = this.elections.jobs.has(`${kind}/${name}`); // Its checkpoint is the record that showJob() displays.
-    const checkpoint = isJob ? {} : readCheckpoint(kind, name).catch((error) => ({ error }));
     try {
       const info = await this.elections.read(readElection(kind, name));
       if (isShown()) this.show(info);
@@ -81,10 +84,13 @@ export class One {
       if (isShown()) this.clear(error.code === 'NOT_FOUND' ? absent : `Leader unknown: ${error.message}`);
       refused(error);
     }
-    const stored = await checkpoint;
+    // The checkpoint is read last and less often, so that a small rate limit is left to the election.
+    const isDue = isShown() && !isJob && performance.now() >= this.checkpointDueAt;
+    const stored = isDue ? await readCheckpoint(kind, name).catch((error) => ({ error })) : {};
     this.busy = false;
     if (!isShown()) return;
-    this.showCheckpoint(stored);
+    if (isDue) this.checkpointDueAt = performance.now() + CHECKPOINT_MS;
+    if (isDue || isJob) this.showCheckpoint(stored);
     this.showJob();
   }
 
@@ -102,6 +108,7 @@ export class One {
   disconnect() {
     this.clear('Leader unknown.');
     this.checkpoint?.replaceChildren();
+    this.checkpointDueAt = 0;
   }
 
   // Removes everything that could be mistaken for the current state.

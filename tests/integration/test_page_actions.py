@@ -337,3 +337,14 @@ def test_a_denial_is_checked_again_when_the_dialog_is_opened(agents, chromium, t
     wait_for(lambda: agent.http("POST", "/election/other", {"candidate": "ann", "term": TERM_MS}, callers.header("user"))[0] == 200, "the role")
     reopen(page)
     page.until(lambda: page.buttons() == ALL, "the actions")
+
+
+def test_the_checkpoint_is_read_after_the_election_and_less_often(agent, chromium):  # noqa: F811
+    page = Page(chromium, agent.url + "/")
+    intercept(page, "if (url.pathname.startsWith('/elections/default/')) (window.reads ??= []).push([url.pathname, performance.now()]);")
+    chromium.execute_script("location.hash = '#default/job'")
+    page.wait_for_requests("/checkpoint", 2)
+    reads = chromium.execute_script("return reads")
+    assert reads[0][0] == "/elections/default/job"
+    first, second, *_ = (time for path, time in reads if path.endswith("/checkpoint"))
+    assert second - first >= 5000
