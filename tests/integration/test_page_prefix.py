@@ -71,3 +71,17 @@ def test_the_page_works_under_the_prefix(site, chromium, request):  # noqa: F811
     page.shows(**{"billing/invoices": "No leader"})
     urls = chromium.execute_script("return performance.getEntriesByType('resource').map(({ name }) => name)")
     assert urls and all(url.startswith(site.proxy.url + "/elections-ui/") for url in urls)
+
+
+@pytest.mark.thorough
+@pytest.mark.xdist_group("page")
+@pytest.mark.parametrize("site, options", [("haproxy", "tls prefix")], indirect=["site"])
+def test_every_tab_keeps_its_stream_over_http2(site, chromium, request):  # noqa: F811
+    chromium.execute_cdp_cmd("Security.setIgnoreCertificateErrors", {"ignore": True})
+    request.addfinalizer(lambda: chromium.execute_cdp_cmd("Security.setIgnoreCertificateErrors", {"ignore": False}))
+    page = Page(chromium, site.proxy.url + "/elections-ui/", site.callers.tokens["boss"])
+    # Windows that the page opens inherit its token.
+    chromium.execute_script("window.others = [1, 2, 3, 4].map(() => open(location.href))")
+    request.addfinalizer(lambda: chromium.execute_script("others.forEach((other) => other.close())"))
+    page.until(lambda: chromium.execute_script("return others.every(({ document }) => document.getElementById('touch').innerText === 'Live')"), "the tabs")
+    page.until(lambda: 'election_agent_streams{type="observe"} 5' in site.request("GET", "/metrics").text, "five streams")
