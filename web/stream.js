@@ -6,7 +6,8 @@ import { events } from './api.js';
 
 const PATH = 'elections/*/events?include_vacant=true';
 const STREAMS_MAX = 3;
-const IS_MULTIPLEXED = /^h[23]/.test(performance.getEntriesByType('navigation')[0]?.nextHopProtocol);
+const NAVIGATION = /** @type {PerformanceNavigationTiming} */ (performance.getEntriesByType('navigation')[0]);
+const IS_MULTIPLEXED = /^h[23]/.test(NAVIGATION?.nextHopProtocol);
 const POLL_MS = 2e3;
 const RETRY_MS = 500;
 const RETRY_MAX_MS = 10e3;
