@@ -84,4 +84,4 @@ def test_every_tab_keeps_its_stream_over_http2(site, chromium, request):  # noqa
     chromium.execute_script("window.others = [1, 2, 3, 4].map(() => open(location.href))")
     request.addfinalizer(lambda: chromium.execute_script("others.forEach((other) => other.close())"))
     page.until(lambda: chromium.execute_script("return others.every(({ document }) => document.getElementById('touch').innerText === 'Live')"), "the tabs")
-    page.until(lambda: 'election_agent_streams{type="observe"} 5' in site.request("GET", "/metrics").text, "five streams")
+    page.until(lambda: 'election_agent_streams{agent="election-agent",type="observe"} 5' in site.request("GET", "/metrics").text, "five streams")
