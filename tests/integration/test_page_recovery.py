@@ -176,6 +176,7 @@ def test_ten_tabs_work(agent, chromium, first_tab, kind):  # noqa: F811
         chromium.switch_to.window(handle)
         page.shows(job="bob", other="cleo")
         page.until(lambda: page.text("#touch") == "Live" and "bob" in page.text("#one .now"), "the new leader")
-    wait_for_streams(agent, 3)
+    if kind == "tab":  # Visible windows also open streams to poll.
+        wait_for_streams(agent, 3)
     close_other_tabs(chromium, first_tab)
     wait_for_streams(agent, 1)
