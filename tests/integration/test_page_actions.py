@@ -1,4 +1,6 @@
 """Handovers, step-downs and resignations from the status page, in Chromium."""
+import signal
+
 import pytest
 
 from harness.agent import free_port, wait_for
@@ -79,7 +81,7 @@ def test_only_waiting_candidates_are_suggested(store, chromium):  # noqa: F811
         page = open_job(chromium, agent)
         page.until(lambda: suggestions(page) == ["bob"], "the waiting candidate alone")
         assert "stopped" in page.text("#one .candidates")
-        for name, warning in ("stopped", "not known to be waiting"), ("mistyped", "not known to be waiting"), ("ann", "already the leader"):
+        for name, warning in ("stopped", "If no process uses this name"), ("mistyped", "not known to be waiting"), ("ann", "already the leader"):
             hand_over(page, name)
             assert warning in chromium.switch_to.alert.text
             chromium.switch_to.alert.dismiss()
@@ -104,6 +106,7 @@ def test_a_candidate_at_another_agent_is_suggested(store, chromium):  # noqa: F8
     ([(0, 10), (10, 32)], {}, None, True),
     ([(0, 10), (10, 34)], {}, None, False),
     ([(0, 20), (20, 46)], {}, None, False),
+    ([(0, 0), (60, 60), (60, 66)], {}, None, False),  # The dialog was closed for a minute.
     ([(9, 9), (0, 10)], {}, None, True),  # Another agent has an older sighting.
     ([0], {"leading": True}, None, False),
     ([0], {"name": "electctl/pause@host.0123abcd"}, None, False),
@@ -248,3 +251,100 @@ def test_actions_are_offered_only_where_they_are_allowed(store, chromium, tmp_pa
     page.until(lambda: page.buttons() == offered, f"the buttons {offered}")
     assert page.text("#one [data-key='Fencing token'] dd") in lease
     assert sum("permission denied" in event.get("why", "") for event in agent.events()) <= 2  # The page does not repeat its check.
+
+
+def test_leaving_the_page_requires_confirmation_during_a_step_down(agent, chromium):  # noqa: F811
+    # WebDriver accepts the browser's question by itself, so the test checks whether the page requests it.
+    is_guarded = "return !dispatchEvent(new Event('beforeunload', { cancelable: true }))"
+    campaign(agent, "job", "ann")
+    page = open_job(chromium, agent)
+    page.press("Step down")
+    page.confirm()
+    page.reports("Waiting for ann to stop")
+    assert chromium.execute_script(is_guarded)
+    stop_when_drained(agent, "ann")
+    page.reports("ann has stepped down.")
+    assert not chromium.execute_script(is_guarded)
+
+
+@pytest.mark.parametrize("has_completed", [True, False])
+def test_the_placeholder_resigns_after_a_lost_response(agent, chromium, has_completed):  # noqa: F811
+    campaign(agent, "job", "ann")
+    page = open_job(chromium, agent)
+    intercept(page, "if (method === 'PUT') { %s return new Response('', { status: 504 }); }" % ("await real(url, options);" if has_completed else ""))
+    page.press("Step down")
+    page.confirm()
+    if has_completed:
+        stop_when_drained(agent, "ann")
+    result = page.reports("may still be running")
+    assert leader(agent) == ("" if has_completed else "ann")
+    assert f"{PLACEHOLDER} {'has resigned' if has_completed else 'becomes the leader'}" in result
+
+
+@pytest.mark.parametrize("limit, term", [({"LEASE_MIN_TERM": "15s"}, 60000), ({"LEASE_MAX_TERM": "8s"}, 8000)])
+def test_a_step_down_works_if_the_term_of_the_placeholder_is_not_allowed(agents, chromium, limit, term):  # noqa: F811
+    agent = agents(**limit).start()
+    with Events(agent, f"/election/default/job/hold?candidate=ann&term={term}", "-X", "POST"):
+        wait_for(lambda: leader(agent) == "ann", "the leader")
+        page = open_job(chromium, agent)
+        page.all("#one [name=wait]")[0].send_keys(BACKSPACE, BACKSPACE, "8")
+        page.press("Step down")
+        page.confirm()
+        wait_for(lambda: agent.json("PATCH", "/election/job", {"leader": "ann", "term": term})[0] == 409, "the drain")
+        agent.json("DELETE", "/election/job", {"leader": "ann"})
+        page.reports("ann has stepped down.")
+
+
+def reopen(page):
+    page.driver.execute_script("document.getElementById('one').close()")
+    page.until(lambda: "#" not in page.driver.current_url, "the list")
+    page.driver.execute_script("location.hash = '#default/job'")
+
+
+def test_sightings_of_a_candidate_outlive_the_dialog(agent, chromium):  # noqa: F811
+    campaign(agent, "job", "ann")
+    page = open_job(chromium, agent)
+    intercept(page, """if (url.pathname === '/elections/default/job') {
+        const info = await (await real(url, options)).json();
+        window.seen ??= Date.now() - 10e3;
+        info.candidates.push({ name: 'bob', priority: 1, leading: false, last_seen: new Date(seen).toISOString() });
+        return Response.json(info);
+    }""")
+    page.until(lambda: "bob" in page.text("#one .candidates"), "the first sighting")
+    assert suggestions(page) == []
+    hand_over(page, "bob")
+    question = chromium.switch_to.alert.text
+    chromium.switch_to.alert.dismiss()
+    assert '"bob" was last seen' in question
+    chromium.execute_script("seen = Date.now() - 4e3")
+    page.until(lambda: suggestions(page) == ["bob"], "the second sighting")
+    reopen(page)
+    page.until(page.buttons, "the actions")
+    assert suggestions(page) == ["bob"]
+
+
+def test_a_denial_is_checked_again_when_the_dialog_is_opened(agents, chromium, tmp_path):  # noqa: F811
+    callers = Callers(tmp_path / "tokens", user="observer *", root="admin *")
+    agent = agents(AUTH_TOKENS_FILE=callers.path).start()
+    agent.http("POST", "/election/job", {"candidate": "ann", "term": TERM_MS}, callers.header("root"))
+    page = Page(chromium, agent.url + "/", callers.tokens["user"])
+    chromium.execute_script("location.hash = '#default/job'")
+    page.wait_for_requests("/elections/default/job", 4)
+    assert page.buttons() == []
+    callers.lines["user"] = callers.lines["user"].replace("observer", "admin")
+    callers.write()
+    agent.signal(signal.SIGHUP)
+    wait_for(lambda: agent.http("POST", "/election/other", {"candidate": "ann", "term": TERM_MS}, callers.header("user"))[0] == 200, "the role")
+    reopen(page)
+    page.until(lambda: page.buttons() == ALL, "the actions")
+
+
+def test_the_checkpoint_is_read_after_the_election_and_less_often(agent, chromium):  # noqa: F811
+    page = Page(chromium, agent.url + "/")
+    intercept(page, "if (url.pathname.startsWith('/elections/default/')) (window.reads ??= []).push([url.pathname, performance.now()]);")
+    chromium.execute_script("location.hash = '#default/job'")
+    page.wait_for_requests("/checkpoint", 2)
+    reads = chromium.execute_script("return reads")
+    assert reads[0][0] == "/elections/default/job"
+    first, second, *_ = (time for path, time in reads if path.endswith("/checkpoint"))
+    assert second - first >= 5000
