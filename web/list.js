@@ -132,12 +132,14 @@ export class List {
   // Asks for the rows in sight: once for all there is, then for what is left of the term. A vacant election is
   // read again, because a block begins and ends without an event.
   // A shard is read only for its history, and again if changes were missed.
-  async refresh() {
+  // Only the timer passes `withVanished`, so that many ended leases cannot use up the agent's rate limit.
+  async refresh(withVanished = false) {
     const now = this.elections.now();
     const unread = ({ shards, members }) => shards.filter((shard) => !shard.hasHistory && (shard.leader || shard.changes.length || !members.length));
     const paused = this.elections.longestPaused(); // The summary shows its age, even if its row is out of sight.
     const inSight = [...this.visible].flatMap((e) => (e.shards ? unread(e) : e));
-    for (const election of [...(paused && !paused.read ? [paused] : []), ...inSight, ...this.elections.vanished()]) {
+    const vanished = withVanished ? this.elections.vanished() : [];
+    for (const election of [...(paused && !paused.read ? [paused] : []), ...vanished, ...inSight]) {
       if (this.asking >= AT_ONCE) return;
       const pause = election.read ? Math.max(PAUSE, Math.min(10e3, election.leader ? election.term / 4 : Infinity)) : PAUSE;
       const due = now - (election.asked || 0) > pause;

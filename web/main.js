@@ -226,7 +226,7 @@ setInterval(() => {
   if (document.hidden) return;
   list.tick();
   summary();
-  if (live) list.refresh();
+  if (live) list.refresh(true);
 }, 1e3);
 setInterval(() => { if (live && !document.hidden) one.refresh(); }, 1e3);
 

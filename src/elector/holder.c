@@ -15,9 +15,10 @@
 /* How long to wait for a pod that cannot be read after its Lease was deleted. Assumes the default grace period. */
 #define UNREADABLE_US (INT64_C(30000000) + NODE_LOST_US)
 
-static_assert(HOLDER_VERIFIED_US < NODE_LOST_US && HOLDER_VERIFIED_US < GONE_US &&
-                  HOLDER_VERIFIED_US < HOLDER_STALLED_US,
-              "a partitioned owner must stop leading before a follower takes over");
+/* A partitioned owner must stop leading before a follower takes over. */
+static_assert(HOLDER_VERIFIED_US < NODE_LOST_US, "the owner outlasts the wait for a lost node");
+static_assert(HOLDER_VERIFIED_US < GONE_US, "the owner outlasts the wait for a deleted pod");
+static_assert(HOLDER_VERIFIED_US < HOLDER_STALLED_US, "the owner outlasts the wait for a stalled pod");
 
 void holder_init(struct holder *holder)
 {

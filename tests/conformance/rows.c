@@ -104,7 +104,9 @@ static const struct row rows[] = {
      REDIS(1),
      .plan = PLAN(.mode = REDIS_SINGLE, .layout = REDIS_KIND, .nodes = 3, .each = 1)},
     {.name = "redis-sharding", REDIS(1), .plan = PLAN(.mode = REDIS_SHARDING, .each = 2, .nodes = 3)},
-    {.name = "redis-sentinel", REDIS(1), .plan = PLAN(.mode = REDIS_SINGLE, .sentinel = true, .nodes = 1, .each = 1)},
+    {.name = "redis-sentinel",
+     REDIS(1),
+     .plan = PLAN(.mode = REDIS_SINGLE, .sentinel = true, .nodes = 1, .each = 1)},
     {.name = "redis-cluster", REDIS(1), .plan = PLAN(.mode = REDIS_CLUSTER, .each = 3, .nodes = 3)},
 };
 

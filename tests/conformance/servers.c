@@ -216,7 +216,9 @@ __attribute__((noreturn)) static void run_sentinel(const struct servers *servers
     (void)snprintf(path, sizeof path, "%s/sentinel.conf", servers->directory);
     FILE *file = fopen(path, "w");
     if (file != NULL) {
-        (void)fprintf(file, "port %d\nbind 127.0.0.1\nlogfile /dev/null\njemalloc-bg-thread no\nsentinel monitor main 127.0.0.1 %d 1\n",
+        (void)fprintf(file,
+                      "port %d\nbind 127.0.0.1\nlogfile /dev/null\njemalloc-bg-thread no\nsentinel monitor "
+                      "main 127.0.0.1 %d 1\n",
                       servers->sentinel.port, servers->server[0].port);
         (void)fclose(file);
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -234,8 +236,8 @@ static void spawn(const struct servers *servers, struct server *server)
         die("fork: %s", strerror(errno));
     }
     if (server->pid == 0 && server == &servers->sentinel) {
- run_sentinel(servers);
-} else if (server->pid == 0) {
+        run_sentinel(servers);
+    } else if (server->pid == 0) {
         run(servers, server, (unsigned)(server - servers->server));
     }
 }
@@ -363,8 +365,9 @@ static void name_nodes(struct servers *servers)
         servers->urls[i] = url;
     }
     if (plan->sentinel) {
- (void)snprintf(servers->url[0], URL_BYTES, "redis://127.0.0.1:%d?master_name=main", servers->sentinel.port);
-}
+        (void)snprintf(servers->url[0], URL_BYTES, "redis://127.0.0.1:%d?master_name=main",
+                       servers->sentinel.port);
+    }
     servers->options = (struct redis_options){
         .mode = plan->mode,
         .layout = plan->layout,
@@ -415,12 +418,12 @@ struct servers *servers_start(const struct servers_plan *plan)
     }
     for (unsigned i = 0; i < servers->n; i++) {
         greet(servers, &servers->server[i]);
- expire_when_asked(&servers->server[i]);
+        expire_when_asked(&servers->server[i]);
     }
- if (plan->sentinel) {
- spawn(servers, &servers->sentinel);
- greet(servers, &servers->sentinel);
-}
+    if (plan->sentinel) {
+        spawn(servers, &servers->sentinel);
+        greet(servers, &servers->sentinel);
+    }
     if (plan->mode == REDIS_CLUSTER) {
         form_clusters(servers);
     }
@@ -493,9 +496,9 @@ void servers_empty(struct servers *servers)
 void servers_hear(struct servers *servers)
 {
     tell_all(servers, "PING");
- if (servers->plan.sentinel) {
- freeReplyObject(call(&servers->sentinel, "PING"));
-}
+    if (servers->plan.sentinel) {
+        freeReplyObject(call(&servers->sentinel, "PING"));
+    }
 }
 
 uint64_t servers_calls(struct servers *servers, const char *command)

@@ -135,7 +135,8 @@ static struct str list_checkpoints(struct bench *b, const char *kind, const char
             after = checkpoint_page_cursor(row, &b->arena);
             if (checkpoint_page_row_has_data(row)) {
                 rows = arena_format(&b->arena, "%.*s%.*s=%.*s%s ", STR_ARG(rows), STR_ARG(after),
-                                    STR_ARG(row->checkpoint), election_options_are_set(&row->options) ? "+" : "");
+                                    STR_ARG(row->checkpoint),
+                                    election_options_are_set(&row->options) ? "+" : "");
             }
         }
         more = page.list.more;
@@ -244,7 +245,8 @@ static void checkpoints_are_listed_by_kind_and_name(void **state)
 static void the_list_of_checkpoints_can_be_narrowed(void **state)
 {
     struct bench *b = *state;
-    static const char *const names[][2] = {{"a", "j"}, {"a", "jo"}, {"a", "job"}, {"a", "job.1"}, {"a", "joc"}, {"ab", "job"}, {"b", "a"}};
+    static const char *const names[][2] = {{"a", "j"},   {"a", "jo"},   {"a", "job"}, {"a", "job.1"},
+                                           {"a", "joc"}, {"ab", "job"}, {"b", "a"}};
     static const char *const rows[][3] = {
         {"a", "job", "a/job=job a/job.1=job.1 "},
         {"", "job", "a/job=job a/job.1=job.1 ab/job=job "},
@@ -329,7 +331,8 @@ static void a_checkpoint_is_not_deleted_during_a_lock_delay(void **state)
 {
     struct bench *b = *state;
     const int32_t delay_ms = 60000;
-    assert_true(with_options(b, OP_CAMPAIGN, "A", (struct election_options){.lock_delay_ms = delay_ms}).elected);
+    assert_true(
+        with_options(b, OP_CAMPAIGN, "A", (struct election_options){.lock_delay_ms = delay_ms}).elected);
     assert_int_equal(set_checkpoint(b, "A", 0, "x"), EA_OK);
     bench_end_us(b, (TERM_MS + NOTICED_MS) * US_PER_MS);
     assert_int_equal(delete_checkpoint(b, "", 0).err, EA_HELD);

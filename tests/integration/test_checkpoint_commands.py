@@ -20,6 +20,7 @@ from harness.redis import Server
 from harness.redis_setup import servers  # noqa: F401
 from harness.rest_calls import campaign, extend, leader_of, resign
 from harness.secure import pki, secure  # noqa: F401
+from harness.slow_link import SlowLink
 from harness.terminal import Terminal
 from test_pause import Start, shows, start, wait_for_drain  # noqa: F401
 from test_redis_tls import TlsServer
@@ -164,6 +165,16 @@ def test_set_uses_the_shortest_term_in_a_vacant_election(agents: Callable[..., A
     for value in "1", "2":
         code, _, err = Electctl(agent).run("checkpoints", "set", "vacant", value, "--drain=1s")
         assert (code, checkpoints.read(agent, "default/vacant")) == (YES, value), err
+
+
+@pytest.mark.thorough
+def test_set_suggests_a_longer_term_on_a_slow_link(agent: Agent) -> None:
+    with SlowLink(agent.http_port) as link:
+        link.round_trip_s = 0.6
+        electctl, host = Electctl(agent), link.reroute(agent.url)
+        code, _, err = electctl.run("checkpoints", "set", "vacant", "1", host=host)
+        assert code == NO and "use a longer --term" in err, err
+        assert electctl.run("checkpoints", "set", "vacant", "1", "--term=30s", host=host)[0] == YES
 
 
 def test_set_suggests_a_term_that_the_agent_accepts(agents: Callable[..., Agent]) -> None:

@@ -162,6 +162,29 @@ def test_a_tab_without_a_stream_finds_an_expired_lease_out_of_sight(agent, chrom
     page.until(lambda: "With leader\n60\nWithout leader\n1\n" in page.text("#figures"), "the expired lease")
 
 
+def test_many_ended_leases_are_read_gradually(agent, chromium):  # noqa: F811
+    names = [f"e{i:02}" for i in range(60)]
+    for name in names:
+        campaign(agent, name, "ann")
+    page = Page(chromium, agent.url + "/")
+    page.until(lambda: "With leader\n60" in page.text("#figures"), "the leaders")
+    go_online = go_offline(page)
+    for name in names:
+        agent.json("DELETE", f"/election/{name}", {"leader": "ann"})
+    chromium.execute_script("""
+        const real = realFetch;
+        window.reads = {};
+        window.realFetch = (url, ...rest) => {
+          const name = /elections\\/default\\/(e\\d+)/.exec(url)?.[1];
+          if (name) reads[name] ??= performance.now();
+          return real(url, ...rest);
+        };""")
+    go_online()
+    page.until(lambda: len(chromium.execute_script("return reads")) == len(names), "a read of each election")
+    times_ms = sorted(chromium.execute_script("return reads").values())
+    assert times_ms[-1] - times_ms[-20] > 1000
+
+
 @pytest.mark.parametrize("kind", ["tab", "window"])
 def test_ten_tabs_work(agent, chromium, first_tab, kind):  # noqa: F811
     campaign(agent, "job", "ann")

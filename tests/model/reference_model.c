@@ -54,7 +54,7 @@ struct election {
     struct tenure lease; /* of the present leader, or of the last one */
     struct buf metadata; /* the current leader's */
     struct election_options options;
-    bool is_kept; /* an operator has set the options */
+    bool is_kept;                 /* an operator has set the options */
     struct mono locked_until;     /* not led: until then only the last leader is elected */
     uint64_t vacated;             /* not led: its place in the order in which elections became vacant */
     struct candidate *candidates; /* without the leader, most recently seen first */

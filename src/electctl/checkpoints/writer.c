@@ -85,6 +85,9 @@ static const char *advice_for(const struct checkpoint_task *task, enum err err)
     if (err == EA_INVALID && str_starts(str_of(task->lease->error.text), STR("term:"))) {
         return "; use --term";
     }
+    if (err == EA_NOT_FOUND && task->write.result == PAUSE_WRITE_FAILED) {
+        return "; the lease expired before the write, so use a longer --term";
+    }
     return err == EA_DENIED ? "; use the admin role" : "";
 }
 

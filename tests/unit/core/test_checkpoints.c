@@ -10,7 +10,8 @@
 
 static enum err set(struct checkpoints *table, const char *election, const char *text)
 {
-    struct election_request request = {.kind = STR("k"), .election = str_of(election), .checkpoint = str_of(text)};
+    struct election_request request = {
+        .kind = STR("k"), .election = str_of(election), .checkpoint = str_of(text)};
     return checkpoints_set(table, &request);
 }
 

@@ -57,11 +57,24 @@ static void outcomes_and_actions_are_told_apart(void **state)
         }
     }
     struct buf page = render(m, NULL, false);
-    static const char *const names[METRICS_ACTION_COUNT] = {
-        "campaign",     "extend_elected_term",  "resign",         "handover",       "get_leader",
-        "list_leaders", "get_election",         "get_pods",       "observe",        "hold",
-        "beat",         "set_election_options", "set_checkpoint", "get_checkpoint", "delete_checkpoint", "list_checkpoints", "list_jobs",
-        "assign"};
+    static const char *const names[METRICS_ACTION_COUNT] = {"campaign",
+                                                            "extend_elected_term",
+                                                            "resign",
+                                                            "handover",
+                                                            "get_leader",
+                                                            "list_leaders",
+                                                            "get_election",
+                                                            "get_pods",
+                                                            "observe",
+                                                            "hold",
+                                                            "beat",
+                                                            "set_election_options",
+                                                            "set_checkpoint",
+                                                            "get_checkpoint",
+                                                            "delete_checkpoint",
+                                                            "list_checkpoints",
+                                                            "list_jobs",
+                                                            "assign"};
     for (int a = 0; a < METRICS_ACTION_COUNT; a++) {
         char sample[160];
         char value[4];
