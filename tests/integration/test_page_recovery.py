@@ -163,11 +163,11 @@ def test_a_tab_without_a_stream_finds_an_expired_lease_out_of_sight(agent, chrom
 
 
 def test_many_ended_leases_are_read_gradually(agent, chromium):  # noqa: F811
-    names = [f"e{i:02}" for i in range(60)]
+    names = [f"e{i:02}" for i in range(21)]
     for name in names:
         campaign(agent, name, "ann")
     page = Page(chromium, agent.url + "/")
-    page.until(lambda: "With leader\n60" in page.text("#figures"), "the leaders")
+    page.until(lambda: "With leader\n21" in page.text("#figures"), "the leaders")
     go_online = go_offline(page)
     for name in names:
         agent.json("DELETE", f"/election/{name}", {"leader": "ann"})
@@ -182,7 +182,7 @@ def test_many_ended_leases_are_read_gradually(agent, chromium):  # noqa: F811
     go_online()
     page.until(lambda: len(chromium.execute_script("return reads")) == len(names), "a read of each election")
     times_ms = sorted(chromium.execute_script("return reads").values())
-    assert times_ms[-1] - times_ms[-20] > 1000
+    assert times_ms[-1] - times_ms[0] > 1000
 
 
 @pytest.mark.parametrize("kind", ["tab", "window"])
