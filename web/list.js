@@ -138,7 +138,7 @@ export class List {
     const unread = ({ shards, members }) => shards.filter((shard) => !shard.hasHistory && (shard.leader || shard.changes.length || !members.length));
     const paused = this.elections.longestPaused(); // The summary shows its age, even if its row is out of sight.
     const inSight = [...this.visible].flatMap((e) => (e.shards ? unread(e) : e));
-    const vanished = withVanished ? this.elections.vanished() : [];
+    const vanished = withVanished ? this.elections.vanished().sort((a, b) => (a.asked || 0) - (b.asked || 0)) : [];
     for (const election of [...(paused && !paused.read ? [paused] : []), ...vanished, ...inSight]) {
       if (this.asking >= AT_ONCE) return;
       const pause = election.read ? Math.max(PAUSE, Math.min(10e3, election.leader ? election.term / 4 : Infinity)) : PAUSE;

@@ -182,7 +182,7 @@ def test_many_ended_leases_are_read_gradually(agent, chromium):  # noqa: F811
     go_online()
     page.until(lambda: len(chromium.execute_script("return reads")) == len(names), "a read of each election")
     times_ms = sorted(chromium.execute_script("return reads").values())
-    assert times_ms[-1] - times_ms[0] > 1000
+    assert times_ms[-1] - times_ms[-10] > 1000
 
 
 @pytest.mark.parametrize("kind", ["tab", "window"])
