@@ -150,7 +150,8 @@ def test_both_releases_work_after_a_deletion_and_a_rollback(request, agents, ser
         assert consume(library, agent, "3") == "None" and read(use(new), "default/feed") == "3"
     assert (run_job(old), run_job(new)) == ("ran", "")
     assert delete(use(new), "default/backup")[0] == 200
-    assert use(old).json("GET", "/jobs")[1]["jobs"] == [] and (run_job(old), run_job(new)) == ("ran", "")
+    use(old).wait_for(lambda: old.json("GET", "/jobs")[1]["jobs"] == [], "the deletion in the list, which can lag")
+    assert (run_job(old), run_job(new)) == ("ran", "")
     assert delete(use(old), "default/feed")[0] == 405
 
     set_lock_delay(use(new), "payroll")
