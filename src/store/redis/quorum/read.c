@@ -6,6 +6,9 @@
  */
 #include "store/redis/quorum/internal.h"
 
+/* A read waits for a node's check for this many rereads, or about 0.8 s. A check can keep failing. */
+#define CHECK_REREADS_MAX 40
+
 static const char *const reason_no_quorum = "cannot confirm the leader on a majority of Redis nodes";
 
 static void read_start(struct quorum *q, struct attempt *a)
@@ -86,6 +89,28 @@ static bool read_again(struct quorum *q, struct attempt *a)
     return true;
 }
 
+/* Returns true if this round lacks a node only because of its check, as at the first use of a cluster slot. */
+static bool has_skipped_node(const struct quorum *q, const struct attempt *a)
+{
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct node *node = &q->nodes[i];
+        if (a->slots[i].round < a->round && (node_state(node) == QUORUM_NODE_CHECKING || node_usable(node))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Ends a round whose replies decide nothing. */
+static void read_fail(struct quorum *q, struct attempt *a, const char *reason)
+{
+    if (a->rereads < CHECK_REREADS_MAX && has_skipped_node(q, a)) {
+        attempt_retry_soon(q, a);
+    } else {
+        attempt_fail(q, a, EA_UNAVAILABLE, reason);
+    }
+}
+
 static void read_evaluate(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
                           const struct quorum_reply *reply)
 {
@@ -114,7 +139,7 @@ static void read_evaluate(struct quorum *q, struct attempt *a, struct attempt_sl
     } else if (has_no_leader(q, a) && !read_again(q, a)) {
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
     } else if (a->request != NULL && attempt_pending(q, a) == 0 && a->limited_round != a->round) {
-        attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
+        read_fail(q, a, reason_no_quorum);
     }
 }
 

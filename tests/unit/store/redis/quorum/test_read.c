@@ -91,6 +91,65 @@ static void a_name_that_the_silent_node_could_complete_leaves_it_undecided(void 
     rig_free(rig);
 }
 
+/* Starts a read whose two usable nodes disagree, while the third is being checked. */
+static struct rig *read_beside_a_check(struct ask *g)
+{
+    struct rig *rig = rig_new(3);
+    rig->manual = true;
+    rig_cut(rig, 2);
+    rig_connect(rig, 2);
+    rig_read(rig, g);
+    rig_exchange(rig, 0, 0, QUORUM_READ, R(NAME, .name = STR("a"), .token = 900, .left_ms = -1));
+    return rig;
+}
+
+static void a_node_that_is_being_checked_decides_a_tie(void **state)
+{
+    for (int ends_in_round = 0; ends_in_round < 2; ends_in_round++) {
+        struct ask g = {0};
+        struct rig *rig = read_beside_a_check(&g);
+        if (!ends_in_round) {
+            rig_exchange(rig, 1, 1, QUORUM_READ, R(NONE, ));
+        }
+        rig_serve_nodes(rig);
+        assert_int_equal(quorum_node_state(rig->quorum, 2), QUORUM_NODE_READY);
+        if (ends_in_round) {
+            rig_exchange(rig, 1, 1, QUORUM_READ, R(NONE, ));
+        }
+        assert_int_equal(g.done, 0);
+        rig_advance_ms(rig, 2);
+        rig_exchange(rig, 1, 1, QUORUM_READ, R(NONE, ));
+        rig_exchange(rig, 0, 0, QUORUM_READ, R(NAME, .name = STR("a"), .token = 900, .left_ms = -1));
+        rig_exchange(rig, 2, 2, QUORUM_READ, R(NAME, .name = STR("a"), .token = 900, .left_ms = -1));
+        assert_int_equal(g.request.err, EA_OK);
+        assert_string_equal(g.leader, "a");
+        rig_free(rig);
+    }
+}
+
+static void a_check_that_never_ends_fails_the_read_before_its_timeout(void **state)
+{
+    struct ask g = {0};
+    struct rig *rig = read_beside_a_check(&g);
+    rig_exchange(rig, 1, 1, QUORUM_READ, R(NONE, ));
+    int waited_ms = 0;
+    for (; g.done == 0; waited_ms++) {
+        rig_advance_ms(rig, 1);
+        for (unsigned i = 0; i < 2; i++) {
+            if (rig->n_out[i] > 0 && rig->out[i][0]->verb == QUORUM_NODE_READ) {
+                rig_node_reads(rig, i, 0, rig->ceiling[i], RIG_MAX_TERM_MS);
+            }
+        }
+        if (rig->n_out[0] > 0) {
+            rig_exchange(rig, 0, 0, QUORUM_READ, R(NAME, .name = STR("a"), .token = 900, .left_ms = -1));
+            rig_exchange(rig, 1, 1, QUORUM_READ, R(NONE, ));
+        }
+    }
+    assert_int_equal(g.request.err, EA_UNAVAILABLE);
+    assert_in_range(waited_ms, 800, 999);
+    rig_free(rig);
+}
+
 static void what_a_recovering_node_does_not_hold_is_no_evidence(void **state)
 {
     struct rig *rig = rig_doubtful();
@@ -245,6 +304,8 @@ int main(void)
         cmocka_unit_test(what_a_node_said_long_before_the_other_is_asked_again),
         cmocka_unit_test(nobody_leads_when_nodes_that_have_their_memory_say_so),
         cmocka_unit_test(a_name_that_the_silent_node_could_complete_leaves_it_undecided),
+        cmocka_unit_test(a_node_that_is_being_checked_decides_a_tie),
+        cmocka_unit_test(a_check_that_never_ends_fails_the_read_before_its_timeout),
         cmocka_unit_test(what_a_recovering_node_does_not_hold_is_no_evidence),
         cmocka_unit_test(a_tenure_without_a_quorum_is_read_once_more_before_nobody_leads),
         cmocka_unit_test(a_node_that_says_it_is_amnesiac_is_no_evidence),
