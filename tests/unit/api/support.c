@@ -80,6 +80,7 @@ static void fake_start(struct exchange *ex, int status, const struct http_field 
 static size_t fake_write(struct exchange *ex, struct str bytes)
 {
     buf_add_str(&fake_of(ex)->body, bytes);
+    fake_of(ex)->waiting += fake_of(ex)->is_buffered ? bytes.n : 0;
     return fake_of(ex)->waiting;
 }
 

@@ -34,8 +34,9 @@ struct fake_exchange {
     struct buf fields;   /* "name: value\n" each */
     struct buf trailers; /* the same */
     struct buf body;
-    size_t waiting;  /* what write() tells */
-    size_t consumed; /* input given back */
+    size_t waiting;   /* what write() tells */
+    bool is_buffered; /* Each write adds to `waiting`. */
+    size_t consumed;  /* input given back */
 };
 
 struct fixture {

@@ -315,6 +315,44 @@ static void a_stream_can_end_after_any_event(void **state)
     }
 }
 
+struct flush {
+    struct loop_task task;
+    struct fake_exchange *fake;
+    unsigned left;
+};
+
+static void flush_output(struct loop *loop, struct loop_task *task)
+{
+    struct flush *flush = CONTAINER_OF(task, struct flush, task);
+    flush->fake->waiting = 0;
+    if (--flush->left > 0) {
+        loop_at_end(loop, LOOP_STAGE_STREAM, task);
+    }
+}
+
+static void a_snapshot_waits_only_for_a_slow_reader(void **state)
+{
+    enum { LEADERS = 1000 };
+    struct fixture *fx = *state;
+    struct fake_exchange *first = observe(fx, (struct wish){.kind = "default"});
+    answer_page(fx, NULL, 0, false);
+    exchange_leave(first);
+    for (unsigned i = 0; i < LEADERS; i++) {
+        char name[201];
+        snprintf(name, sizeof name, "%0200u", i);
+        tell(fx, ACTION_ELECTED, name, "a", 1);
+    }
+    struct fake_exchange *fast = observe(fx, (struct wish){.kind = "default"});
+    struct fake_exchange *stalled = observe(fx, (struct wish){.kind = "default"});
+    fast->is_buffered = stalled->is_buffered = true;
+    struct flush flush = {.task.run = flush_output, .fake = fast, .left = LEADERS};
+    loop_at_end(fx->loop, LOOP_STAGE_STREAM, &flush.task);
+    fixture_advance_ms(fx, 0);
+    assert_int_equal(grpc_message_count(fast), LEADERS + 1);
+    fixture_advance_ms(fx, 100);
+    assert_in_range(grpc_message_count(stalled), 1, 100); /* One part of the snapshot. */
+}
+
 static void a_store_that_cannot_tell_is_no_empty_present(void **state)
 {
     struct fixture *fx = *state;
@@ -493,6 +531,7 @@ int main(void)
         TEST(who_comes_back_with_what_nobody_knows_gets_the_present),
         TEST(a_kind_that_cannot_be_resumed_begins_with_lagged),
         TEST(a_stream_can_end_after_any_event),
+        TEST(a_snapshot_waits_only_for_a_slow_reader),
         TEST(a_store_that_cannot_tell_is_no_empty_present),
         TEST(server_sent_events_say_the_same),
         TEST(a_short_path_is_the_stream_for_those_who_want_one),
