@@ -203,3 +203,16 @@ void quota_release_spare(struct quotas *quotas, uint64_t caller_key)
 {
     release(quotas, caller_key, SPARE);
 }
+
+unsigned quota_caller_connections(struct quotas *quotas, uint64_t caller_key)
+{
+    struct quota_shard *shard = lock_shard(quotas, caller_key);
+    unsigned n = find_or_add(shard, caller_key)->held[CONNECTION];
+    uv_mutex_unlock(&shard->lock);
+    return n;
+}
+
+unsigned quota_all_connections(const struct quotas *quotas)
+{
+    return atomic_load_explicit(&quotas->held[CONNECTION], memory_order_relaxed);
+}

@@ -44,3 +44,7 @@ void quota_release_connection(struct quotas *quotas, uint64_t caller_key);
 bool quota_acquire_spare(struct quotas *quotas, uint64_t caller_key, uint32_t limit_per_caller,
                          uint32_t total_limit);
 void quota_release_spare(struct quotas *quotas, uint64_t caller_key);
+
+/* These return the number of open connections, without the spare ones. */
+unsigned quota_caller_connections(struct quotas *quotas, uint64_t caller_key);
+unsigned quota_all_connections(const struct quotas *quotas);

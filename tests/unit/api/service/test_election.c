@@ -10,6 +10,7 @@
 
 #include "api/call/closing.h"
 #include "api/call/worker.h"
+#include "net/stream_ops.h"
 #include "support.h"
 
 #include "auth/auth.h"
@@ -303,6 +304,31 @@ static void a_client_that_goes_away_ends_its_retries(void **state)
     assert_int_equal(fx->store.n, 0);
     assert_int_equal(waiting->status, 0);
     assert_int_equal(deciding->status, 0);
+}
+
+static bool is_connection_closed;
+
+static bool fake_has_ended(const struct stream *stream)
+{
+    return is_connection_closed;
+}
+
+static void a_closed_connection_ends_the_retries_before_it_is_reported(void **state)
+{
+    static const struct stream_ops ops = {.has_ended = fake_has_ended};
+    static struct stream stream = {.ops = &ops};
+    struct fixture *fx = *state;
+    fx->stream = &stream;
+    struct fake_exchange *answer =
+        rest_call(fx, HTTP_METHOD_PATCH, "/election/e",
+                  "{\"leader\":\"a\",\"term\":5000,\"retries\":10,\"retry_interval\":100}");
+    fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
+    fixture_advance_ms(fx, 101);
+    fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
+    is_connection_closed = true;
+    fixture_advance_ms(fx, 101);
+    assert_int_equal(fx->store.n, 0);
+    assert_int_equal(answer->status, 412);
 }
 
 static void a_shutdown_ends_the_retries(void **state)
@@ -664,6 +690,7 @@ int main(void)
         TEST(a_retry_that_succeeds_is_a_success),
         TEST(what_another_try_cannot_cure_is_not_retried),
         TEST(a_client_that_goes_away_ends_its_retries),
+        TEST(a_closed_connection_ends_the_retries_before_it_is_reported),
         TEST(a_shutdown_ends_the_retries),
         TEST(a_private_agent_still_retries_in_its_closing_phase),
         TEST(a_resignation_ends_the_tenure_it_names),
