@@ -142,7 +142,7 @@ export class One {
     const from = Math.min(now - 60e3, election.changes[0]?.time ?? now);
     patch(this.course, reignBar(this.elections.reigns(election, from), from, now, election.changes.length),
       h('small', {}, h('span', {}, clock(from)), h('span', {}, 'now')));
-    this.actions.election.term = election.term;
+    this.actions.election.term = info.term || election.term; // An event can overtake the first read.
     if (isIdleJob || pauseHost(info.leader)) this.actions.hide();
     else this.actions.show(info, now);
     // The response lists the most recently seen first, which would reorder the rows at every read.
