@@ -5,6 +5,7 @@
 #include <sys/un.h>
 
 #include "base/mem.h"
+#include "base/postgres_url.h"
 #include "base/secret.h"
 #include "config/suggest.h"
 #include "config/value.h"
@@ -118,6 +119,18 @@ static size_t count_items(struct str text)
     return n;
 }
 
+/* The connection strings of .NET separate their pairs with semicolons, and often end with one. */
+static enum err fail_semicolon(struct str url, struct error *error)
+{
+    if (postgres_url_form(url, NULL) == POSTGRES_FORM_KEYWORDS) {
+        return error_set(
+            error, EA_CONFIG,
+            "the connection string ends with a semicolon; separate KEYWORD=VALUE pairs with "
+            "spaces, as in host=db dbname=app, and put a value with a semicolon in single quotes");
+    }
+    return error_set(error, EA_CONFIG, "a URL ends with a semicolon; remove it");
+}
+
 static enum err parse_list(const struct config_row *row, struct str text, struct config_list *member,
                            struct error *error)
 {
@@ -128,9 +141,11 @@ static enum err parse_list(const struct config_row *row, struct str text, struct
     enum err e = EA_OK;
     while (e == EA_OK && (urls ? secret_next_url(&text, &item) : str_split(&text, ',', &item))) {
         item = strip(item);
-        bool empty = item.n == 0 || (urls && strchr(",;", item.p[item.n - 1]) != NULL);
+        bool empty = item.n == 0 || (urls && item.p[item.n - 1] == ',');
         if (list.n == capacity || empty) {
             e = fail_expected(row, error);
+        } else if (urls && item.p[item.n - 1] == ';') {
+            e = fail_semicolon(item, error);
         } else if (str_has_control(item)) {
             e = error_set(error, EA_CONFIG, "expected a list without control characters");
         } else if (urls && secret_is_masked(item)) {

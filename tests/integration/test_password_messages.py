@@ -59,6 +59,13 @@ def test_a_store_with_a_misplaced_password_is_rejected(tmp_path, store):
     run(tmp_path, ["election-agent", "--print-config"], EA_STORE=store.format(SECRET))
 
 
+def test_a_dotnet_connection_string_gets_advice_that_works(tmp_path):
+    for command in COMMANDS:
+        done = run(tmp_path, command, **{"EA_STORE" if command[0] == "election-agent" else "ELECTCTL_STORE": f"Host=/none;Password={SECRET};"})
+        assert done.returncode > 0 and "KEYWORD=VALUE pairs" in done.stdout, command
+    assert run(tmp_path, ["election-agent", "--check-config"], EA_STORE=f"host=/none dbname=app password='{SECRET};'").returncode == 0
+
+
 @pytest.mark.parametrize("variable", ["PGHOST", "PGUSER", "PGDATABASE", "PGSSLMODE"])
 def test_a_variable_of_libpq_with_a_misplaced_password_is_rejected(tmp_path, variable):
     done = run(tmp_path, ["election-agent", "--check-config"], EA_STORE="port=1", **{variable: f"/none;password={SECRET}"})

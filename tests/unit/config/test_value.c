@@ -250,6 +250,21 @@ static void urls_end_where_the_next_begins(void **state)
     check_refused(&urls_row, "redis://a redis://b redis://c redis://d", words);
 }
 
+static void a_trailing_semicolon_is_named(void **state)
+{
+    const char *keywords =
+        "the connection string ends with a semicolon; separate KEYWORD=VALUE pairs with "
+        "spaces, as in host=db dbname=app, and put a value with a semicolon in single quotes";
+    const char *url = "a URL ends with a semicolon; remove it";
+    check_refused(&urls_row, "Host=db;Database=app;Username=app;Password=x;", keywords);
+    check_refused(&urls_row, "\"Server=db; User Id=app; \"\n", keywords);
+    check_refused(&urls_row, "host=db password=x;", keywords);
+    check_refused(&urls_row, "redis://a;", url);
+    check_refused(&urls_row, "redis://a;;redis://b", url);
+    check_refused(&urls_row, "postgres://db/app?user=app;", url);
+    check_prints(&list_row, "a;", "a;");
+}
+
 static void a_masked_password_is_no_password(void **state)
 {
     const char *words = "a password is masked: *** is a placeholder from --print-config; replace it with the "
@@ -348,6 +363,7 @@ int main(void)
         cmocka_unit_test(buckets_ascend_and_are_a_microsecond_apart),
         cmocka_unit_test(lists_are_separated_by_commas),
         cmocka_unit_test(urls_end_where_the_next_begins),
+        cmocka_unit_test(a_trailing_semicolon_is_named),
         cmocka_unit_test(a_masked_password_is_no_password),
         cmocka_unit_test(what_stands_around_a_value_goes_where_it_cannot_belong_to_it),
         cmocka_unit_test(values_are_equal_by_what_they_mean),

@@ -30,7 +30,8 @@ static const struct redis_error known_errors[] = {
     {CODE("MISCONF"),
      "server cannot save and rejects writes; check its log, or set stop-writes-on-bgsave-error no", false},
     {CODE("NOREPLICAS"), "too few replicas are connected; see min-replicas-to-write", false},
-    {CODE("DENIED"), "server is in protected mode; set a password or bind it to a private address", false},
+    {CODE("DENIED"),
+     "server is in protected mode; set requirepass, or set protected-mode no on a private network", false},
     {CODE("WRONGTYPE"),
      "an election key holds other data; stop all clients, then use a key_prefix that no other application "
      "uses",
