@@ -51,7 +51,7 @@ def test_every_snippet_is_covered():
     """A new snippet needs a test. tools/readme_commands.sh runs `make run`, `curl` and `make test`, and test_container.py the Compose file."""
     readme = (ROOT / "README.md").read_text()
     assert [code.split()[0] for _, code in CODE_BLOCK.findall(readme)] == [
-        "make", "election-agent", f"EA_REDIS_URLS={REDIS_URLS}", "curl", "import", "ELECTION_ENDPOINTS=localhost:8080"]
+        "make", "curl", "import", "ELECTION_ENDPOINTS=localhost:8080", "election-agent", f"EA_REDIS_URLS={REDIS_URLS}"]
     assert re.search(r"`(docker compose .*?)`", readme)[1] + "\n" in (ROOT / "deploy/compose.yaml").read_text()
 
 
