@@ -35,6 +35,9 @@ PAGES = {
 OPERATION_IDS = {"observe": "observeElection", "observeDefault": "observeElections", "hold": "holdElection"}
 RESPONSE_SCHEMAS = {"LEADER": "CurrentLeader", "LEASE": "Tenure"}
 
+# The responses on which a leader or an observer acts. For the others, the page has an example, and the proto file has the fields.
+DESCRIBED_RESPONSES = ["BoolValue", "CampaignResult", "ElectionEvent", "HoldResponse"]
+
 COMMON_ERRORS = ["INVALID", "UNAUTHENTICATED", "DENIED", "UNAVAILABLE", "EXHAUSTED", "LEAVING"]
 SCALARS: dict[str, Node] = {
     "string": {"type": "string"},
@@ -63,7 +66,11 @@ def fill(text: str) -> str:
 
 
 def link(name: str) -> str:
-    return name if name in SCALARS else f"[{name}](#{name.lower()})"
+    return f"[{name}](#{name.lower()})"
+
+
+def response_link(name: str) -> str:
+    return link(name) if name in DESCRIBED_RESPONSES else f"[{name}](#responses)"
 
 
 def table(head: list[str], body: Iterable[Sequence[str]]) -> str:
@@ -71,7 +78,7 @@ def table(head: list[str], body: Iterable[Sequence[str]]) -> str:
 
 
 def field_row(field: Field, in_request: bool) -> Row:
-    notes = ["list of " * field.repeated + link(field.type), field.unit]
+    notes = ["list of " * field.repeated + field.type, field.unit]
     text = field.text
     if in_request:
         notes.append("required" * field.required)
@@ -91,12 +98,12 @@ def field_table(rows: list[Row]) -> str:
     return table(["Field", "Type", "Description"], [(", ".join(group), *rest) for rest, group in names.items()])
 
 
-def common_rows(api: Api, messages: list[str], in_request: bool) -> list[Row]:
-    """Returns the most frequent row of each field name, if several messages have it."""
-    counts = collections.Counter(field_row(f, in_request) for name in messages for f in api.messages[name].fields)
+def common_rows(api: Api) -> list[Row]:
+    """Returns the most frequent row of each field name, if several requests have it."""
+    counts = collections.Counter(field_row(f, True) for method in api.methods for f in api.messages[method.request].fields)
     common: dict[str, Row] = {}
     for row, count in counts.most_common():
-        if count > (1 if in_request else 2):
+        if count > 1:
             common.setdefault(row[0], row)
     return list(common.values())
 
@@ -108,7 +115,7 @@ def message_blocks(api: Api, name: str, in_request: bool, common: list[Row]) -> 
     blocks = [p if p.startswith("- ") else fill(p) for p in message.text.split("\n\n") if p]
     rows = [field_row(f, in_request) for f in message.fields]
     if shared := [row[0] for row in rows if row in common]:
-        blocks.append(fill(f"[Common fields](#{'requests' if in_request else 'responses'}): {', '.join(shared)}."))
+        blocks.append(fill(f"[Common fields](#requests): {', '.join(shared)}."))
     if own := [row for row in rows if row not in common]:
         blocks.append(field_table(own))
     return blocks
@@ -135,7 +142,7 @@ def routes(method: Method) -> str:
 def method_blocks(api: Api, method: Method, common: list[Row]) -> list[str]:
     summary = [method.paragraphs[0]]
     if api.messages[method.response].fields:
-        summary.append(f"Returns {'a stream of ' * method.server_streams}{link(method.response)}"
+        summary.append(f"Returns {'a stream of ' * method.server_streams}{response_link(method.response)}"
                        + (", or `{}` over HTTP." if method.answer == "NOTHING" else "."))
     if (method.service, method.request, method.client_streams) != (api.methods[0].service, f"{method.name}Request", False):
         summary.append(f"Over gRPC, `{method.service}/{method.name}` takes {'a stream of ' * method.client_streams}`{method.request}`.")
@@ -149,9 +156,7 @@ def nested_messages(api: Api) -> set[str]:
 
 
 def markdown(api: Api) -> str:
-    responses = sorted(name for name in nested_messages(api) | {m.response for m in api.methods} if api.messages[name].fields)
-    in_requests = common_rows(api, [m.request for m in api.methods], True)
-    in_responses = common_rows(api, responses, False)
+    in_requests = common_rows(api)
     blocks = [
         "# API reference", f"<!-- {NOTICE} -->",
         fill(f"Every method is available over HTTP and gRPC. Unless noted, its gRPC service is `{api.methods[0].service}`, and its "
@@ -172,13 +177,13 @@ def markdown(api: Api) -> str:
                for p in api.pages]),
         fill("The agent also implements gRPC health checking (`grpc.health.v1.Health`, no credentials) and server reflection "
              "(`v1` and `v1alpha`, any role)."),
-        "## Responses", "JSON omits an optional field that is empty or zero. Several responses have these common fields:",
-        field_table(in_responses),
+        "## Responses",
+        fill("[election_agent.proto](../../api/election_agent.proto) and [openapi.yaml](../../api/openapi.yaml) describe the fields of "
+             "every response. This section has those on which a leader or an observer acts. JSON omits an optional field that is empty "
+             "or zero."),
     ]
-    for name in responses:
-        same = [m.name for m in api.methods if m.request == name]
-        fields = [f"The fields are those of {link(same[0])}."] if same else message_blocks(api, name, False, in_responses)
-        blocks += [f"### {name}", *fields]
+    for name in DESCRIBED_RESPONSES:
+        blocks += [f"### {name}", *message_blocks(api, name, False, [])]
     return "\n\n".join(blocks) + "\n"
 
 
