@@ -35,8 +35,9 @@ PAGES = {
 OPERATION_IDS = {"observe": "observeElection", "observeDefault": "observeElections", "hold": "holdElection"}
 RESPONSE_SCHEMAS = {"LEADER": "CurrentLeader", "LEASE": "Tenure"}
 
-# The responses on which a leader or an observer acts. For the others, the page has an example, and the proto file has the fields.
-DESCRIBED_RESPONSES = ["BoolValue", "CampaignResult", "ElectionEvent", "HoldResponse"]
+# The page lists the fields of LEASE_RESPONSES, and the actions of EVENTS. Other fields are left to the examples and the proto file.
+LEASE_RESPONSES = ["CampaignResult", "BoolValue"]
+EVENTS = ["ElectionEvent", "HoldResponse"]
 
 COMMON_ERRORS = ["INVALID", "UNAUTHENTICATED", "DENIED", "UNAVAILABLE", "EXHAUSTED", "LEAVING"]
 SCALARS: dict[str, Node] = {
@@ -70,7 +71,7 @@ def link(name: str) -> str:
 
 
 def response_link(name: str) -> str:
-    return link(name) if name in DESCRIBED_RESPONSES else f"[{name}](#responses)"
+    return link(name) if name in LEASE_RESPONSES + EVENTS else f"[{name}](#responses)"
 
 
 def table(head: list[str], body: Iterable[Sequence[str]]) -> str:
@@ -108,11 +109,15 @@ def common_rows(api: Api) -> list[Row]:
     return list(common.values())
 
 
+def paragraphs(text: str) -> list[str]:
+    return [p if p.startswith("- ") else fill(p) for p in text.split("\n\n") if p]
+
+
 def message_blocks(api: Api, name: str, in_request: bool, common: list[Row]) -> list[str]:
     message = api.messages[name]
     if not message.fields:
         return []
-    blocks = [p if p.startswith("- ") else fill(p) for p in message.text.split("\n\n") if p]
+    blocks = paragraphs(message.text)
     rows = [field_row(f, in_request) for f in message.fields]
     if shared := [row[0] for row in rows if row in common]:
         blocks.append(fill(f"[Common fields](#requests): {', '.join(shared)}."))
@@ -179,12 +184,13 @@ def markdown(api: Api) -> str:
              "(`v1` and `v1alpha`, any role)."),
         "## Responses",
         fill("[election_agent.proto](../../api/election_agent.proto) and [openapi.yaml](../../api/openapi.yaml) describe the fields of "
-             "every response. This section has those on which a leader or an observer acts. JSON omits an optional field that is empty "
-             "or zero."),
+             "every response and event. JSON omits an optional field that is empty or zero."),
     ]
-    for name in DESCRIBED_RESPONSES:
+    for name in LEASE_RESPONSES:
         blocks += [f"### {name}", *message_blocks(api, name, False, [])]
-    return "\n\n".join(blocks) + "\n"
+    for name in EVENTS:
+        blocks += [f"### {name}", *paragraphs(api.messages[name].text)]
+    return re.sub(r"\bdocs/([\w/-]+\.md)", r"[\1](../\1)", "\n\n".join(blocks)) + "\n"
 
 
 # --- OpenAPI ---

@@ -95,11 +95,6 @@ def test_the_childs_exit_is_reported(redis, start, command, message):
     start("child", "a", redis.url, *command).says(message)
 
 
-def test_the_manual_shows_how_the_example_starts_its_child():
-    code = re.search(r"static pid_t start_child.*?\n}\n", (ROOT / "examples/c/child.c").read_text(), re.S)[0]
-    assert f"```c\n{code}```\n" in (ROOT / "docs/clients/c.md").read_text()
-
-
 def test_a_wrong_setting_is_named():
     said = subprocess.run([BUILD / "example-minimal", "a", "http://127.0.0.1"], capture_output=True, text=True, timeout=10 * SLOW)
     assert said.returncode == 1

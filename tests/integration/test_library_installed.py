@@ -287,12 +287,14 @@ def test_the_python_example_runs_and_is_short(tree, redis, leads):
     assert wrong.returncode == 1 and "redis" in wrong.stderr
 
 
-def test_the_document_has_every_setting():
+def test_the_documents_settings_exist():
+    """test_manuals.py checks that the man page has every setting."""
     fields = re.search(r"\nstruct election_config \{\n(.*?)\n\};", HEADER.read_text(), re.S)[1]
     names = set(re.findall(r"(?:\(\*(\w+)\)\(|(\w+);)", re.sub(r"/\*.*?\*/", "", fields, flags=re.S)))
     document = (ROOT / "docs/clients/c.md").read_text()
-    assert len(names) > 20
-    assert {name for pair in names for name in pair if name and f"`{name}`" not in document} <= {"size"}
+    listed = set(re.findall(r"`(\w+)`", "".join(re.findall(r"^\| (`[^|]*)", document, re.M))))
+    assert len(listed) > 10
+    assert listed <= {name for pair in names for name in pair}
 
 
 def test_the_python_example_has_the_fields_of_the_header(tmp_path):

@@ -1,4 +1,4 @@
-"""Runs the examples of docs/guides/sidecar.md against real electors, and compares docs/reference/elector.md with --help."""
+"""Runs the examples of docs/guides/sidecar.md against real electors, and checks the variables in --help."""
 import os
 import pathlib
 import re
@@ -107,13 +107,10 @@ def test_an_example_that_asks_tells_whether_its_pod_leads(kube, electors, tmp_pa
     assert says("pod-0") == "not leader\n"
 
 
-def test_the_document_lists_every_flag_with_its_variable_and_its_default():
+def test_every_flag_has_the_variable_that_the_reference_describes():
+    """test_manuals.py checks that the man page has every flag."""
     told = subprocess.run([str(BUILD / "elector"), "--help"], capture_output=True, text=True, check=True).stdout
-    flags = re.findall(r"^  --([a-z-]+)=.*\n      .*\n      (ELECTOR_[A-Z_]+)(?: \(default: (\S+)\))?$", told, re.M)
+    flags = re.findall(r"^  --([a-z-]+)=.*\n      .*\n      (ELECTOR_[A-Z_]+)\b", told, re.M)
     assert len(flags) >= 10
-    document = (ROOT / "docs/reference/elector.md").read_text()
-    items = dict(re.findall(r"^\| `--([a-z-]+)` \|(.*?)\|", document, re.M))
-    assert set(items) == {flag for flag, _, _ in flags}
-    for flag, variable, default in flags:
-        assert items[flag].strip(" `") == default, flag
+    for flag, variable in flags:
         assert variable == "ELECTOR_" + flag.upper().replace("-", "_")

@@ -5,14 +5,8 @@
 #include "base/buf.h"
 #include "base/error.h"
 
-/* The title, and that the document is generated from `table`. */
-void gen_docs_notice(struct buf *out, const char *title, const char *table);
-
 /* The page, its lines broken where they are too long for a screen; in wrap.c. */
 void gen_docs_wrap(struct str page, struct buf *out);
-
-/* docs/reference/elector.md, in elector.c. */
-enum err gen_docs_elector(struct buf *out);
 
 /* The flags of docs/man/elector.1 and the settings of docs/man/election-agent.yaml.5, in man.c. */
 enum err gen_docs_man_elector(struct buf *out);

@@ -21,7 +21,8 @@ static void add(struct buf *out, const char *text)
     buf_add_str(out, str_of(text));
 }
 
-void gen_docs_notice(struct buf *out, const char *title, const char *table)
+/* The title, and that the document is generated from `table`. */
+static void gen_docs_notice(struct buf *out, const char *title, const char *table)
 {
     buf_format(out, "# %s\n\n<!-- Generated from %s by `make docs`. -->\n\n", title, table);
 }
@@ -61,16 +62,10 @@ static const char configuration_head[] =
     "- Lists are comma-separated. YAML sequences also work.\n"
     "- Booleans are `true` or `false`. `yes`, `no`, `on`, `off`, `1` and `0` are accepted.\n"
     "- An empty value is treated as unset. Trailing newlines are removed.\n"
-    "- Surrounding spaces and quotes are removed, except from names and paths, where they cause a\n"
-    "  warning. In a variable or flag for `key_prefix` or `embedded.path` they are an error, because\n"
-    "  they would select a different set of elections.\n"
     "- `.env` can be shared with other programs: only `EA_` lines must be valid. `${NAME}` and\n"
     "  `${NAME:-default}` are expanded outside single quotes. No other source expands variables.\n"
-    "  `$NAME` without braces stays as it is, with a warning if that variable is defined.\n"
-    "- Files are UTF-8, with any line endings. The YAML file can also be UTF-16 with a byte order mark.\n"
-    "- The YAML file holds one document of at most 1 MiB, without duplicate keys, anchors, aliases or\n"
-    "  tags.\n"
-    "- In flags, `-` and `_` are interchangeable.\n";
+    "\n"
+    "`man election-agent.yaml` has the rules for quotes, encodings and the YAML file.\n";
 
 static void configuration_row(const struct config_row *row, struct buf *out)
 {
@@ -132,7 +127,7 @@ static const char metrics_foot[] =
     "- **`zone`**, on every metric: the setting `zone.name`, if there is one\n"
     "- **`status`**: `success`, `fail` (the store was unavailable; a lost campaign counts as a success)\n";
 
-static const char metrics_examples[] =
+static const char metrics_label_notes[] =
     "- **`kind`**: the election kind; kinds beyond the first 100 are reported as `other`\n"
     "- **`reason`** of a vacancy: `hold_off`, `lock_delay`, `store_error`, `store_full`, `unknown`\n"
     "- **`election`**: the name of an election or job\n"
@@ -143,22 +138,7 @@ static const char metrics_examples[] =
     "- **`tls`**: `true`, `false`\n"
     "- **`node`**, **`operation`**: the store node and the operation sent to it\n"
     "- **`state`**: `up`, `recovering` or `down` for a store node; `ok`, `running`, `failed`, `overdue`\n"
-    "  or `paused` for a job; `owned` or `vacant` for shards\n"
-    "\n"
-    "## Example queries\n"
-    "\n"
-    "```\n"
-    "# p99 campaign latency over the last five minutes\n"
-    "histogram_quantile(0.99, sum by (le) (\n"
-    "  rate(election_agent_request_duration_seconds_bucket{action=\"campaign\"}[5m])))\n"
-    "\n"
-    "# fraction of requests that failed because the store was unavailable\n"
-    "sum(rate(election_agent_request_duration_seconds_count{status=\"fail\"}[5m]))\n"
-    "  / sum(rate(election_agent_request_duration_seconds_count[5m]))\n"
-    "\n"
-    "# expired leases per hour, by kind\n"
-    "max by (kind) (increase(election_agent_leader_changes_total{reason=\"expired\"}[1h]))\n"
-    "```\n";
+    "  or `paused` for a job; `owned` or `vacant` for shards\n";
 
 static void add_words(struct buf *out, const char *label, const char *const *words, size_t n)
 {
@@ -205,7 +185,7 @@ static enum err write_metrics(struct buf *out)
     add(out, metrics_foot);
     add_words(out, "action", actions, ARRAY_LENGTH(actions));
     add_words(out, "reason", reasons, ARRAY_LENGTH(reasons));
-    add(out, metrics_examples);
+    add(out, metrics_label_notes);
     return EA_OK;
 }
 
@@ -242,12 +222,8 @@ static void errors_wire(struct buf *out)
         "`UNKNOWN_METHOD`. Errors in the HTTP request itself use the usual status, such as 408 for "
         "`DEADLINE` and 414 or 431 for `TOO_LARGE`.\n"
         "\n"
-        "Two mappings exist for compatibility with existing clients:\n"
-        "\n"
-        "- `UNAVAILABLE` uses FAILED_PRECONDITION and 412, although it is retryable.\n"
-        "- A standby agent responds to a campaign with 200 and `elected: false`, and to a renewal or "
-        "handover over\n"
-        "  HTTP with 400 and the code `STANDBY`.\n");
+        "For compatibility with existing clients, a [standby agent](api.md#setstatus) does not always "
+        "use the status in this table.\n");
 }
 
 /* Most rows of error.def are API errors, which never end a server. These are the ones that can. */
@@ -285,7 +261,6 @@ static const struct gen_document documents[] = {
     {"reference/configuration.md", write_configuration},
     {"reference/metrics.md", write_metrics},
     {"reference/errors.md", write_errors},
-    {"reference/elector.md", gen_docs_elector},
     {NULL, NULL},
 };
 
