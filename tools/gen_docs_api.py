@@ -74,6 +74,10 @@ def response_link(name: str) -> str:
     return link(name) if name in LEASE_RESPONSES + EVENTS else f"[{name}](#responses)"
 
 
+def link_pages(text: str) -> str:
+    return re.sub(r"\bdocs/([\w/-]+\.md)", r"[\1](../\1)", text)
+
+
 def table(head: list[str], body: Iterable[Sequence[str]]) -> str:
     return "\n".join("| " + " | ".join(row) + " |" for row in [head, ["---"] * len(head), *body])
 
@@ -110,7 +114,7 @@ def common_rows(api: Api) -> list[Row]:
 
 
 def paragraphs(text: str) -> list[str]:
-    return [p if p.startswith("- ") else fill(p) for p in text.split("\n\n") if p]
+    return [p if p.startswith("- ") else fill(link_pages(p)) for p in text.split("\n\n") if p]
 
 
 def message_blocks(api: Api, name: str, in_request: bool, common: list[Row]) -> list[str]:
@@ -153,7 +157,8 @@ def method_blocks(api: Api, method: Method, common: list[Row]) -> list[str]:
         summary.append(f"Over gRPC, `{method.service}/{method.name}` takes {'a stream of ' * method.client_streams}`{method.request}`.")
     errors = "\n".join(f"- Error `{name}` ({api.errors[name][0]}): {text}" for name, text in method.errors.items())
     return [f"### {method.name}", fill(" ".join(summary)), example_block(method),
-            *(fill(text) for text in [*method.paragraphs[1:], errors] if text), *message_blocks(api, method.request, True, common)]
+            *(fill(link_pages(text)) for text in [*method.paragraphs[1:], errors] if text),
+            *message_blocks(api, method.request, True, common)]
 
 
 def nested_messages(api: Api) -> set[str]:
@@ -190,7 +195,7 @@ def markdown(api: Api) -> str:
         blocks += [f"### {name}", *message_blocks(api, name, False, [])]
     for name in EVENTS:
         blocks += [f"### {name}", *paragraphs(api.messages[name].text)]
-    return re.sub(r"\bdocs/([\w/-]+\.md)", r"[\1](../\1)", "\n\n".join(blocks)) + "\n"
+    return "\n\n".join(blocks) + "\n"
 
 
 # --- OpenAPI ---

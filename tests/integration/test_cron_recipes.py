@@ -21,19 +21,16 @@ exit $(cat {name}.end)
 
 
 def crontab(heading):
-    return re.findall(r"^(?:\S+ ){5}root (.*)$", section("guides/cron-and-commands.md", heading), re.M)
+    return re.findall(r"^@\w+ root (.*)$", section("guides/cron-and-commands.md", heading), re.M)
 
 
 class Hosts:
     def __init__(self, directory, store):
         self.directory = directory
-        self.env = {"PATH": f"{BUILD}:/usr/bin:/bin", "ELECTCTL_STORE": store}
+        # In this zone, it is just after midnight: all jobs are due, and no other scheduled time passes during the test.
+        zone = time.strftime("TEST+%H:%M", time.gmtime(time.time() - 60))
+        self.env = {"PATH": f"{directory}:{BUILD}:/usr/bin:/bin", "ELECTCTL_STORE": store, "TZ": zone}
         self.started = []
-
-    def set_time(self, hour):
-        """Chooses the zone in which that hour has just begun, so that no scheduled time passes during the test."""
-        offset = (int(time.time()) - hour * 3600 - 60) % 86400
-        self.env["TZ"] = f"TEST+{offset // 3600}:{offset // 60 % 60:02}"
 
     def script(self, name, text):
         (self.directory / name).write_text(f"#!/bin/sh\n{text}\n")
@@ -65,7 +62,7 @@ def hosts(tmp_path, redis):
     (tmp_path / "hosts").mkdir()
     group = Hosts(tmp_path / "hosts", redis.url)
     yield group
-    for name in "scan", "rebuild":
+    for name in "scan", "merge":
         group.end_job(name)
     for program in group.started:
         program.kill()
@@ -78,9 +75,7 @@ def results(programs):
 
 @pytest.fixture
 def export(hosts):
-    hosts.set_time(3)
-    hosts.script("export.sh", "echo export >>journal; echo rows")
-    hosts.script("upload.sh", "echo upload >>journal")
+    hosts.script("stats", "echo export >>journal; echo rows")
     [line] = crontab("Pipes, redirections and `&&`")
     return line
 
@@ -88,30 +83,36 @@ def export(hosts):
 def test_every_part_of_a_line_runs_on_one_host(hosts, export):
     assert results([hosts.start(export) for _ in range(HOSTS)]) == [(0, "")] * HOSTS
     assert results([hosts.start(export)]) == [(0, "")]  # a host whose clock is late
-    assert hosts.journal() == ["export", "upload"]
-    assert gzip.decompress((hosts.directory / "export.gz").read_bytes()) == b"rows\n"
+    assert hosts.journal() == ["export"]
+    assert gzip.decompress((hosts.directory / "out.gz").read_bytes()) == b"rows\n"
 
 
 def test_a_failure_inside_the_pipe_fails_the_job_and_another_host_retries(hosts, export):
-    hosts.script("export.sh", "echo export >>journal; [ -e broken ] && exit 3; echo rows")
+    hosts.script("stats", "echo export >>journal; [ -e broken ] && exit 3; echo rows")
     (hosts.directory / "broken").touch()
     assert hosts.start(export).ended() == 3
-    assert hosts.states() == {"export": "failed"}
+    assert hosts.states() == {"stats": "failed"}
     (hosts.directory / "broken").unlink()
     assert hosts.start(export).ended() == 0
-    assert hosts.journal() == ["export", "export", "upload"]
+    assert hosts.journal() == ["export", "export"]
+    assert gzip.decompress((hosts.directory / "out.gz").read_bytes()) == b"rows\n"
+
+
+def test_the_second_command_of_a_list_runs_on_one_host(hosts, export):
+    line = export.removesuffix("'") + " && echo upload >>journal'"
+    assert results([hosts.start(line) for _ in range(HOSTS)]) == [(0, "")] * HOSTS
+    assert hosts.journal() == ["export", "upload"]
 
 
 @pytest.fixture
 def jobs(hosts):
-    hosts.set_time(4)
-    for name in "scan", "rebuild":
+    for name in "scan", "merge":
         hosts.script(f"{name}.sh", EXCLUSIVE_JOB.format(name=name))
-    scan, rebuild = crontab("Jobs that share a lock")
-    return {"scan": scan, "rebuild": rebuild}
+    scan, merge = crontab("Jobs that share a lock")
+    return {"scan": scan, "merge": merge}
 
 
-@pytest.mark.parametrize("first, second", [("scan", "rebuild"), ("rebuild", "scan")])
+@pytest.mark.parametrize("first, second", [("scan", "merge"), ("merge", "scan")])
 def test_jobs_that_share_a_lock_each_run_once_and_never_overlap(hosts, jobs, first, second):
     programs = [hosts.start(jobs[first]) for _ in range(HOSTS)]
     wait_for(hosts.journal, "the first job")
@@ -121,11 +122,11 @@ def test_jobs_that_share_a_lock_each_run_once_and_never_overlap(hosts, jobs, fir
     hosts.end_job(first)
     assert results(programs) == [(0, "")] * 2 * HOSTS
     assert hosts.journal() == [f"start {first}", f"end {first}", f"start {second}", f"end {second}"]
-    assert hosts.states() == {"scan": "ok", "rebuild": "ok"}
+    assert hosts.states() == {"scan": "ok", "merge": "ok"}
 
 
 def test_one_jobs_success_does_not_hide_the_failure_of_another(hosts, jobs):
-    hosts.end_job("rebuild", 3)
+    hosts.end_job("merge", 3)
     hosts.end_job("scan")
-    assert [hosts.start(jobs[name]).ended() for name in ("rebuild", "scan")] == [3, 0]
-    assert hosts.states() == {"scan": "ok", "rebuild": "failed"}
+    assert [hosts.start(jobs[name]).ended() for name in ("merge", "scan")] == [3, 0]
+    assert hosts.states() == {"scan": "ok", "merge": "failed"}
