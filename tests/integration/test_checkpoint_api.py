@@ -1,6 +1,7 @@
 """ListCheckpoints and DeleteCheckpoint through an agent. tests/conformance covers their semantics on each store."""
 import concurrent.futures
 import json
+import time
 
 import pytest
 
@@ -110,4 +111,11 @@ def test_an_export_does_not_reuse_a_slow_scan(agents, redis, timeout):
     reader = agents("reader", **on([redis], THREADS=1, REDIS_OPERATION_TIMEOUT=timeout)).start()
     assert wait_for(lambda: names(""), "the first scan") == ["first"]
     store(writer, {"default/second": "2"})
-    assert wait_for(lambda: names("complete=true"), "the export") == ["first", "second"]
+
+    def export(delay):
+        time.sleep(delay)
+        return wait_for(lambda: names("complete=true"), "the export", 60)
+
+    # The retries overlap, so that every scan ends while a request is waiting.
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        assert list(pool.map(export, [0, 0.1])) == [["first", "second"]] * 2
