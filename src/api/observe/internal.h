@@ -98,6 +98,11 @@ struct observer {
     bool include_vacant;
     bool filtered; /* True if the caller lacks permission for some elections, so each event is checked. */
     bool lagged;   /* The observer's next snapshot must begin with `lagged`. */
+    /*
+     * The client has been too slow, so its snapshots pause after each step. A full socket buffer accepts nothing
+     * until much of it has been read, and the changes of that time would make the observer lag again.
+     */
+    bool is_paced;
     /* The value of observe_worker.iteration when this observer was last sent a change. */
     uint64_t last_write_iteration;
     size_t backlog_bytes; /* Unsent bytes on the stream after the last change was written. */

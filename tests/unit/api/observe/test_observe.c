@@ -351,6 +351,17 @@ static void a_snapshot_waits_only_for_a_slow_reader(void **state)
     assert_int_equal(grpc_message_count(fast), LEADERS + 1);
     fixture_advance_ms(fx, 100);
     assert_in_range(grpc_message_count(stalled), 1, 100); /* One part of the snapshot. */
+
+    /* After it has lagged, a reader gets one part at a time, however fast the connection accepts them. */
+    stalled->waiting = EXCHANGE_HIGH_BYTES * 16;
+    tell(fx, ACTION_ELECTED, "x", "a", 1);
+    tell(fx, ACTION_ELECTED, "y", "a", 1);
+    size_t before = grpc_message_count(stalled);
+    flush = (struct flush){.task.run = flush_output, .fake = stalled, .left = LEADERS};
+    stalled->waiting = 0;
+    loop_at_end(fx->loop, LOOP_STAGE_STREAM, &flush.task);
+    fixture_advance_ms(fx, 21);
+    assert_in_range(grpc_message_count(stalled) - before, 1, 100);
 }
 
 static void a_store_that_cannot_tell_is_no_empty_present(void **state)
