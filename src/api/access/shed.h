@@ -14,7 +14,7 @@ bool shed_admit(struct api_call *call, bool is_long_lived);
 void shed_release(struct api_call *call);
 
 /*
- * Returns whether an urgent call may wait for the store to recover. It may not if other leaders could need its
- * connection or its place among the urgent calls, because their part of the store may still work.
+ * Returns whether an urgent call may wait for the store to recover. It may not if leaders on another shard of the
+ * store could need its connection, or its place among the urgent calls.
  */
 bool shed_allows_wait(const struct api_call *call);

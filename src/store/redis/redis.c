@@ -244,6 +244,7 @@ static enum err configure(struct redis_store *self, struct error *error)
     }
     self->topology = redis->mode == REDIS_CLUSTER ? &redis_topology_cluster : &redis_topology_static;
     self->groups = redis->mode == REDIS_CLUSTER ? REDIS_SLOTS : self->deployment.shards;
+    self->store.is_sharded = self->groups > 1;
     self->wire = (struct wire){.keys = &self->deployment.keys,
                                .channel = str_of(self->deployment.channel),
                                .single_node = self->deployment.n_nodes == 1,

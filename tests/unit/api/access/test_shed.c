@@ -79,8 +79,14 @@ static bool waits(struct fixture *fx, const struct wait_case *row)
 
 static void a_renewal_does_not_wait_near_a_limit(void **state)
 {
+    struct fixture *fx = *state;
     for (size_t i = 0; i < ARRAY_LENGTH(wait_cases); i++) {
-        if (waits(*state, &wait_cases[i]) != wait_cases[i].waits) {
+        fx->store.base.is_sharded = false;
+        if (!waits(fx, &wait_cases[i])) {
+            fail_msg("%s: the renewal failed, although the store has no other shard", wait_cases[i].name);
+        }
+        fx->store.base.is_sharded = true;
+        if (waits(fx, &wait_cases[i]) != wait_cases[i].waits) {
             fail_msg("%s: the renewal %s", wait_cases[i].name, wait_cases[i].waits ? "failed" : "waits");
         }
     }
@@ -89,6 +95,7 @@ static void a_renewal_does_not_wait_near_a_limit(void **state)
 static void a_waiting_renewal_ends_when_the_limit_comes_near(void **state)
 {
     struct fixture *fx = *state;
+    fx->store.base.is_sharded = true;
     struct fake_exchange *answer = renew(fx);
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     fixture_advance_ms(fx, INTERVAL_MS + 1);
