@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Lists everything that is missing or too old to build the three programs, and the next step. Meson would stop at the first one.
+# Lists everything that is missing or too old or too new to build the three programs, and the next step. Meson would stop at the first one.
 # With --packages, prints "DEBIAN_PACKAGE VERSION" for each of them instead, and succeeds.
 # shellcheck disable=SC2317 # program() and library() are called by name
 set -euo pipefail
@@ -35,6 +35,13 @@ library() { # NAME VERSION
     lmdb) ! pkg-config --exists lmdb 2>/dev/null && has_header lmdb.h ;; # its authors provide no .pc file
     *) return 1 ;;
     esac
+}
+
+# Reads the version from the header, because LMDB may have no .pc file.
+lmdb_is_too_new() {
+    local flags
+    read -ra flags <<<"$(pkg-config --cflags lmdb 2>/dev/null)"
+    "${cc[@]}" "${flags[@]}" -E -dM -x c - <<<"#include <lmdb.h>" 2>/dev/null | grep '^#define MDB_VERSION_MAJOR [1-9]' >/dev/null
 }
 
 # The kind, the name, the minimum version or 0, and the packages of Debian, Fedora and Arch Linux.
@@ -90,6 +97,12 @@ for requirement in "${requirements[@]}"; do
     [ "$version" = 0 ] || name+=" >= $version"
     missing+=("$name ($kind)")
 done
+# Installing a package does not help here, so --packages leaves this error to Meson.
+if [ "${1:-}" != --packages ] && lmdb_is_too_new; then
+    echo "LMDB 1.0 and later are not supported, because the embedded store cannot read their file format." >&2
+    echo "Install LMDB 0.9 instead, or add the directory of its lmdb.pc to PKG_CONFIG_PATH." >&2
+    [ ${#missing[@]} -gt 0 ] || exit 1
+fi
 [ ${#missing[@]} -gt 0 ] || exit 0
 
 exec >&2
