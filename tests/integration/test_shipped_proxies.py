@@ -2,11 +2,13 @@
 import concurrent.futures
 import contextlib
 import functools
+import http.client
 import http.server
 import json
 import re
 import socket
 import ssl
+import subprocess
 import threading
 import types
 
@@ -70,13 +72,16 @@ class Site:
                 self.send_header("Content-Length", "0")
                 self.end_headers()
 
+            do_PATCH = do_POST = do_GET
+
         server = self.stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
         if "tls" in options:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(self.pki / "server.crt", self.pki / "server.key")
             context.set_alpn_protocols(["h2", "http/1.1"])
+            context.sni_callback = lambda _socket, name, _context: agent.server_names.append(name)
             server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
-        agent = types.SimpleNamespace(http_port=server.server_port, connections=set())
+        agent = types.SimpleNamespace(http_port=server.server_port, connections=set(), server_names=[])
         threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         self.stack.callback(server.shutdown)
         return agent
@@ -94,6 +99,16 @@ class Site:
     def request(self, method, path, body=None, client="worker", **more):
         return requests.request(method, self.proxy.url + path, json=body, headers=self.callers.header("service"), verify=str(self.pki / "ca.crt"),
                                 cert=self.identity(client), timeout=TIMEOUT_S, **more)
+
+    def on_one_connection(self, methods):
+        """Returns the responses. Like many clients, http.client reads only the first Connection header."""
+        responses = []
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.proxy.http_port, timeout=TIMEOUT_S)) as connection:
+            for method in methods:
+                connection.request(method, PATH)
+                responses.append(connection.getresponse())
+                responses[-1].read()
+        return responses
 
     def wait_for_status(self, path, *statuses):
         def has_status():
@@ -216,6 +231,63 @@ def test_haproxy_readmits_an_agent_after_one_successful_check(site):
         site.proxy.wait_for(lambda: site.proxy.output.count("is UP") >= count, "the readmission")
 
 
+@pytest.mark.parametrize("options", ["tls", "tls admin"])
+def test_haproxy_sends_the_verified_name_as_sni(site, options):
+    """Without a name, HAProxy 3.3 and later send and verify the Host header. With `admin`, only requests use TLS."""
+    agent = site.fake_agent(lambda: 200, ["tls"])
+    site.start_proxy("haproxy", [agent], options.split(), admin_port=site.fake_agent(lambda: 200).http_port)
+
+    def has_handshake():
+        if "admin" in options:
+            with contextlib.suppress(requests.ConnectionError):  # The fake agent cannot respond over HTTP/2.
+                site.request("GET", PATH)
+        return agent.server_names
+
+    site.proxy.wait_for(has_handshake, "a handshake")
+    assert set(agent.server_names) == {"localhost"}
+
+
+def haproxy_version():
+    output = subprocess.check_output(["haproxy", "-v"], text=True, timeout=60)
+    return tuple(map(int, re.search(r"version (\d+)\.(\d+)", output).groups()))
+
+
+@pytest.mark.parametrize("options", ["admin", "tls mtls admin"])
+def test_haproxy_retries_a_refused_connection_at_another_agent(site, options):
+    """Both agents have the same admin port, so the stopped one passes its checks."""
+    if haproxy_version() >= (3, 3):
+        pytest.skip("HAProxy 3.3 and later do not retry a refused HTTP/2 connection")
+    with socket.socket() as stopped:
+        stopped.bind(("127.0.0.1", 0))
+        agents = [types.SimpleNamespace(http_port=stopped.getsockname()[1]), site.agent(options.split())]
+        site.start_proxy("haproxy", agents, options.split(), admin_port=site.fake_agent(lambda: 200).http_port)
+        site.wait_for_status("/readyz", 200)
+        election = site.grpc()
+        assert [site.request("POST", PATH, {"candidate": "a", "term": 600000}).status_code for _ in range(4)] == 4 * [200]
+        assert all(election.Campaign(campaign("a"), **site.call_options).elected for _ in range(4))
+
+
+@pytest.mark.parametrize("earlier_requests", [0, 4], ids=["new connection", "reused connection"])
+def test_haproxy_does_not_repeat_a_handover_that_an_agent_has_received(site, agents, earlier_requests):
+    """Each agent has its own store, so a repeated handover would appear at the other one."""
+    def is_draining(agent):
+        return agent.http("PATCH", PATH, {"leader": "a", "term": 600000})[0] == 409
+
+    pair = [agents(name).start() for name in "ab"]
+    for agent in pair:
+        assert agent.json("POST", PATH, {"candidate": "a", "term": 600000})[1]["elected"]
+    site.start_proxy("haproxy", pair, ["admin"], admin_port=site.fake_agent(lambda: 200).http_port)
+    site.on_one_connection(earlier_requests * ["GET"])
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        handover = pool.submit(site.request, "PUT", PATH, {"leader": "b", "term": 600000, "drain": 600000})
+        wait_for(lambda: any(map(is_draining, pair)), "the drain")
+        other, receiver = sorted(pair, key=is_draining)
+        receiver.kill()
+        with contextlib.suppress(requests.ConnectionError):  # HAProxy passes on the close of a reused connection.
+            assert handover.result().status_code == 502
+    assert not is_draining(other)
+
+
 @pytest.mark.thorough
 @pytest.mark.parametrize("options", ["", "tls"])
 def test_traefik_does_not_multiplex_http_requests(site, options):
@@ -248,6 +320,27 @@ def test_nginx_does_not_use_the_agents_in_turn(site):
     site.start_proxy("nginx", [site.fake_agent(lambda: 200), site.fake_agent(lambda: 404)])
     statuses = [site.request("GET", PATH).status_code for _ in range(60)]
     assert set(statuses[::2]) == set(statuses[1::2]) == {200, 404}
+
+
+@pytest.mark.parametrize("options", ["", "prefix"])
+def test_nginx_sends_the_first_requests_of_a_connection_to_one_agent(site, options):
+    """A job's run needs several successes in a row, although one agent may have lost its store."""
+    site.start_proxy("nginx", [site.fake_agent(lambda: 200), site.fake_agent(lambda: 412)], options.split())
+    runs = {tuple(response.status for response in site.on_one_connection(3 * ["POST", "GET", "POST"])) for _ in range(50)}
+    assert runs == {9 * (200,), 9 * (412,)}
+
+
+@pytest.mark.parametrize("methods, connections", [(9 * ["PATCH"], 10), (70 * ["POST"], 1)], ids=["renewals", "campaigns"])
+def test_nginx_does_not_keep_a_client_that_never_reconnects_at_one_agent(site, methods, connections):
+    site.start_proxy("nginx", [site.fake_agent(lambda: 200), site.fake_agent(lambda: 412)])
+    assert any({response.status for response in site.on_one_connection(methods)} == {200, 412} for _ in range(connections))
+
+
+@pytest.mark.parametrize("status, closes", [(200, False), (404, False), (409, False), (412, True)])
+def test_nginx_asks_another_proxy_to_reconnect_only_if_the_agent_is_unavailable(site, status, closes):
+    site.start_proxy("nginx", [site.fake_agent(lambda: status)])
+    (response,) = site.on_one_connection(["POST"])
+    assert ("close" in response.headers.get_all("Connection")) == closes
 
 
 @pytest.mark.thorough

@@ -75,7 +75,7 @@ class ShippedProxy(Program):
             r'(listen |bind |address: "):?8080\b': rf"\g<1>127.0.0.1:{self.http_port}",
             r"listen 50051\b": f"listen 127.0.0.1:{self.grpc_port}",
             r"(port:?) 8081$": rf"\1 {self.admin_port}",
-            r"(_ssl_name|verifyhost) election-agent\b": r"\1 localhost",
+            r"(_ssl_name |verifyhost |check-sni |sni str\()election-agent\b": r"\1localhost",
             r"/etc/\w+/election/([\w.-]+)": lambda path: str(self.files.get(path[1])),
             r"/etc/traefik/": f"{self.directory}/",
             r"^http \{\n": r"\g<0>" + NGINX_TEMP_PATHS,
