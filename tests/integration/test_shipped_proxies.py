@@ -278,13 +278,16 @@ def test_haproxy_does_not_repeat_a_handover_that_an_agent_has_received(site, age
         assert agent.json("POST", PATH, {"candidate": "a", "term": 600000})[1]["elected"]
     site.start_proxy("haproxy", pair, ["admin"], admin_port=site.fake_agent(lambda: 200).http_port)
     site.on_one_connection(earlier_requests * ["GET"])
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        handover = pool.submit(site.request, "PUT", PATH, {"leader": "b", "term": 600000, "drain": 600000})
+    body = json.dumps({"leader": "b", "term": 600000, "drain": 600000})
+    with socket.create_connection(("127.0.0.1", site.proxy.http_port), TIMEOUT_S) as client:
+        # HAProxy can repeat only a request that arrives in one piece.
+        client.sendall(f"PUT {PATH} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
         wait_for(lambda: any(map(is_draining, pair)), "the drain")
         other, receiver = sorted(pair, key=is_draining)
         receiver.kill()
-        with contextlib.suppress(requests.ConnectionError):  # HAProxy passes on the close of a reused connection.
-            assert handover.result().status_code == 502
+        with contextlib.suppress(ConnectionError), http.client.HTTPResponse(client) as response:
+            response.begin()  # HAProxy may pass on the close of a reused connection instead of responding.
+            assert response.status == 502
     assert not is_draining(other)
 
 
