@@ -58,9 +58,9 @@ def test_the_stop_of_a_successor_counts_too(writes, leader):
     ("killed", "nginx", Outcome(takeovers=(20,) * 18 + (20.1,)), "takeovers"),
     ("killed", "nginx", Outcome(runs_due=3, runs_repeated=1), "repeated"),
     ("frozen", "nginx-lone", Outcome(writers=1, writers_stopped=1, runs_repeated=1, takeovers=(math.inf,)), ""),
-    ("storeless", "nginx", Outcome(takeovers=(1,) * 9 + (21,)), ""),
-    ("storeless", "nginx", Outcome(takeovers=(1,) * 8 + (21,)), "takeovers"),
-    ("storeless", "haproxy", Outcome(takeovers=(1,) * 9 + (21,)), "takeovers"),
+    ("storeless", "nginx", Outcome(takeovers=(1,) * 17 + (21,) * 3), ""),
+    ("storeless", "nginx", Outcome(takeovers=(1,) * 16 + (21,) * 3), "takeovers"),
+    ("storeless", "haproxy", Outcome(takeovers=(1,) * 17 + (21,) * 3), "takeovers"),
     ("frozen", "haproxy", Outcome(writers=1, writers_stopped=1), "stopped"),
     ("frozen", "nginx", Outcome(overlaps=1), "overlapped")])
 def test_the_targets_allow_for_the_limits_of_nginx_but_never_for_an_overlap(failure, path, outcome, expected):

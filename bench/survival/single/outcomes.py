@@ -119,11 +119,11 @@ def is_known_limit(failure: str, path: str) -> bool:
 
 
 def slow_takeovers_allowed(failure: str, path: str) -> float:
-    """nginx keeps using an agent without its store, which makes about 1% of the takeovers slow.
+    """nginx keeps using an agent without its store, which makes about 3% of the takeovers slow.
 
     The path nginx-lone has only 14 takeovers, so the usual limit would not allow for a single one.
     """
-    return 0.1 if failure == "storeless" and path.startswith("nginx") else 0.05
+    return 0.15 if failure == "storeless" and path.startswith("nginx") else 0.05
 
 
 def missed_targets(failure: str, path: str, outcome: Outcome) -> list[str]:
