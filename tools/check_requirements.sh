@@ -37,9 +37,10 @@ library() { # NAME VERSION
     esac
 }
 
-# Reads the version from the header, because LMDB may have no .pc file.
+# Also reads the version from the header, because LMDB may have no .pc file.
 lmdb_is_too_new() {
     local flags
+    [[ $(pkg-config --modversion lmdb 2>/dev/null) != [1-9]* ]] || return 0
     read -ra flags <<<"$(pkg-config --cflags lmdb 2>/dev/null)"
     "${cc[@]}" "${flags[@]}" -E -dM -x c - <<<"#include <lmdb.h>" 2>/dev/null | grep '^#define MDB_VERSION_MAJOR [1-9]' >/dev/null
 }
@@ -100,7 +101,7 @@ done
 # Installing a package does not help here, so --packages leaves this error to Meson.
 if [ "${1:-}" != --packages ] && lmdb_is_too_new; then
     echo "LMDB 1.0 and later are not supported, because the embedded store cannot read their file format." >&2
-    echo "Install LMDB 0.9 instead, or add the directory of its lmdb.pc to PKG_CONFIG_PATH." >&2
+    echo "Replace it with LMDB 0.9, or use the release archive, which includes that version." >&2
     [ ${#missing[@]} -gt 0 ] || exit 1
 fi
 [ ${#missing[@]} -gt 0 ] || exit 0
