@@ -74,6 +74,9 @@ class Site:
 
             do_PATCH = do_POST = do_GET
 
+            def log_message(self, *_):
+                """A health check can arrive while Python exits, when a thread must not write to stderr."""
+
         server = self.stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
         if "tls" in options:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
