@@ -5,6 +5,7 @@ import itertools
 import os
 import random
 import re
+import subprocess
 
 import pytest
 import yaml
@@ -269,3 +270,14 @@ def test_the_shipped_redis_servers_keep_a_checkpoint_through_a_power_failure(age
         return any(b"offset=19" in file.read_bytes() for file in server.directory.rglob("appendonly*") if file.is_file())
 
     assert sum(map(has_checkpoint, servers)) >= 2
+
+
+@pytest.mark.thorough
+def test_lmdb_1_is_rejected_before_it_writes_a_file(agents, tmp_path, monkeypatch):
+    """A system can replace the library after the build."""
+    source = 'const char *mdb_version(int *major, int *minor, int *patch) { *major = 1; return "LMDB 1.0.0"; }'
+    subprocess.run(["cc", "-shared", "-fPIC", "-x", "c", "-o", tmp_path / "lmdb.so", "-"], input=source, text=True, timeout=120, check=True)
+    monkeypatch.setenv("LD_PRELOAD", str(tmp_path / "lmdb.so"))
+    agent = agents().spawn()
+    assert agent.ended() == 78 and "replace it with LMDB 0.9" in "".join(agent.log)
+    assert not (agent.directory / "db").exists()

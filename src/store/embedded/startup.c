@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <lmdb.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -419,6 +420,11 @@ enum err startup_run(struct startup *out, const struct startup_options *options,
     int n = snprintf(out->path, sizeof out->path, "%s/leases.mdb", options->directory);
     if (n < 0 || (size_t)n >= sizeof out->path) {
         return error_set(error, EA_CONFIG, "embedded.path is too long");
+    }
+    int lmdb_major;
+    const char *lmdb = mdb_version(&lmdb_major, NULL, NULL);
+    if (lmdb_major != MDB_VERSION_MAJOR) {
+        return error_set(error, EA_CONFIG, "unsupported library \"%s\"; replace it with LMDB 0.9", lmdb);
     }
     (void)snprintf(out->directory, sizeof out->directory, "%s", options->directory);
     if ((err = make_directory(options->directory, error)) != EA_OK ||
