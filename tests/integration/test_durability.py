@@ -281,3 +281,5 @@ def test_lmdb_1_is_rejected_before_it_writes_a_file(agents, tmp_path, monkeypatc
     agent = agents().spawn()
     assert agent.ended() == 78 and "replace it with LMDB 0.9" in "".join(agent.log)
     assert not (agent.directory / "db").exists()
+    monkeypatch.delenv("LD_PRELOAD")
+    agent.start()
