@@ -43,6 +43,7 @@ http:
           #tls - url: https://10.0.0.2:8080
           #tls - url: https://10.0.0.3:8080
         #tls serversTransport: election-http
+        # On Kubernetes, omit both checks. Traefik rejects them unless the Service has the type ExternalName.
         healthCheck: &check
           path: /readyz # Also detects an agent that is frozen or has lost its store.
           interval: 1s # A store outage fails every agent's check. The default would then prolong the outage by up to 30 s.

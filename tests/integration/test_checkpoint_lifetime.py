@@ -16,7 +16,7 @@ from harness.rest_calls import campaign, extend, resign
 YEAR_S = 365 * 86400
 USAGE = "election_agent_checkpoint_usage_percent"
 # The upgrade step before a rollback. Release 1.1 deletes a vacant row 36 days after this time.
-RESTART_RETENTION = "UPDATE ela_records SET written = now() WHERE key LIKE 'election/%'"
+RESTART_RETENTION = "UPDATE election.ela_records SET written = now() WHERE key LIKE 'election/%'"
 CONSUMER = """
 import sys
 from election_agent import Election
@@ -121,7 +121,10 @@ def test_both_releases_work_after_a_deletion_and_a_rollback(request, agents, ser
     extract_release(release, tmp_path, "clients/python/src")
     old_library, new_library = tmp_path / "clients/python/src", BUILD.parent / "clients/python/src"
     postgres = postgres_for(request) if name == "postgres" else None
-    settings = on_postgres(postgres) if postgres else on(servers(3)) if name == "redis" else {"EMBEDDED_PATH": str(tmp_path / "db")}
+    if postgres:
+        settings = {**on_postgres(postgres), "KEY_PREFIX": "election.ela"}
+    else:
+        settings = on(servers(3)) if name == "redis" else {"EMBEDDED_PATH": str(tmp_path / "db")}
     old, new = agents("old", **settings), agents("new", **settings)
     old.program = released("election-agent", release)
     running = set()
@@ -158,7 +161,7 @@ def test_both_releases_work_after_a_deletion_and_a_rollback(request, agents, ser
     for agent in running:
         agent.stop()
     if postgres:
-        postgres.sql("UPDATE ela_records SET written = now() - interval '999 days' WHERE key LIKE 'election/%'")
+        postgres.sql("UPDATE election.ela_records SET written = now() - interval '999 days' WHERE key LIKE 'election/%'")
         postgres.sql(RESTART_RETENTION)
     old.start()
     store(old, {"default/other": "1"})
