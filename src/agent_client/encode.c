@@ -103,6 +103,9 @@ const char *agent_request_encode(const struct election_request *request,
 {
     if (request->op == OP_LIST_CHECKPOINTS) {
         add_checkpoints_path(path, request);
+        if (request->is_complete) {
+            buf_format(path, "&waited=%" PRId64, fields->waited_ms);
+        }
         return "GET";
     }
     const struct route *route = &routes[request->op];

@@ -15,7 +15,7 @@
 /* Request fields that the agent handles itself instead of passing them to its store. Zero values are omitted. */
 struct agent_request_fields {
     int64_t wait_ms;   /* Campaign: how long the agent may wait for the lease before responding. */
-    int64_t waited_ms; /* Campaign: how long the candidate has already been waiting. */
+    int64_t waited_ms; /* How long a campaign has already been waiting, or an export has been running. */
     /*
      * Campaign: if a lease already exists under this candidate name, treat it as another process's lease and
      * do not renew it.

@@ -1,14 +1,15 @@
 """ListCheckpoints and DeleteCheckpoint through an agent. tests/conformance covers their semantics on each store."""
 import concurrent.futures
+import contextlib
 import json
-import time
+import subprocess
 
 import pytest
 
 from harness.callers import Callers
 from harness.checkpoints import delete, listed, read, store
 from harness.pairs import LONG, on_quorum, postgres_for
-from harness.program import wait_for
+from harness.program import BUILD, NotYet, stopwatch, wait_for
 from harness.redis_setup import on
 from harness.rest_calls import campaign, leader_of
 
@@ -87,6 +88,7 @@ def test_the_list_has_only_what_the_caller_may_observe(agents, tmp_path):
 @pytest.mark.parametrize("method, path, field", [
     ("GET", "/checkpoints?kind=a/b", "kind"),
     ("GET", "/checkpoints?page_size=1001", "page_size"),
+    ("GET", "/checkpoints?waited=-1", "waited"),
     ("GET", "/checkpoints?page_token=job", "page_token"),
     ("GET", "/checkpoints?prefix=" + "x" * 254, "prefix"),
     ("DELETE", "/elections/default/job/checkpoint?token=7", "leader"),
@@ -104,6 +106,10 @@ def test_an_export_does_not_reuse_a_slow_scan(agents, redis, timeout):
     def names(query):
         return [entry["election"] for entry in reader.json("GET", f"/checkpoints?{query}")[1].get("checkpoints", [])]
 
+    def export():
+        result = subprocess.run([BUILD / "electctl", "checkpoints", "-o", "json", "--host", reader.url], capture_output=True, text=True, timeout=300)
+        return [entry["election"] for entry in json.loads(result.stdout)["checkpoints"]] if result.returncode == 0 else NotYet(result.stderr)
+
     writer = agents(**on([redis], THREADS=1, REDIS_OPERATION_TIMEOUT="8s")).start()
     store(writer, {"default/first": "1"})
     for batch in range(100):
@@ -111,11 +117,10 @@ def test_an_export_does_not_reuse_a_slow_scan(agents, redis, timeout):
     reader = agents("reader", **on([redis], THREADS=1, REDIS_OPERATION_TIMEOUT=timeout)).start()
     assert wait_for(lambda: names(""), "the first scan") == ["first"]
     store(writer, {"default/second": "2"})
-
-    def export(delay):
-        time.sleep(delay)
-        return wait_for(lambda: names("complete=true"), "the export", 60)
-
-    # The retries overlap, so that every scan ends while a request is waiting.
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        assert list(pool.map(export, [0, 0.1])) == [["first", "second"]] * 2
+    elapsed = stopwatch()
+    assert wait_for(lambda: names(f"complete=true&waited={int(elapsed())}"), "the export", 60) == ["first", "second"]
+    # A new export must not use the scan of an interrupted one.
+    with contextlib.suppress(TimeoutError):
+        reader.http("GET", "/checkpoints?complete=true", timeout=0.1)
+    store(writer, {"default/third": "3"})
+    assert wait_for(export, "electctl's export", 60) == ["first", "second", "third"]

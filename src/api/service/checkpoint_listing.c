@@ -96,6 +96,9 @@ static enum err check_query(const struct listing_query *query, struct str after,
                          query->prefix.n);
     }
     enum err err = range_check("page_size", query->page_size, 0, PAGE_SIZE_MAX, error);
+    if (err == EA_OK) {
+        err = range_check("waited", query->waited_ms, 0, INT32_MAX, error);
+    }
     return err == EA_OK && query->kind.n > 0 ? name_check_kind(query->kind, error) : err;
 }
 
@@ -115,15 +118,17 @@ void checkpoint_listing_start(struct api_call *call, const struct listing_query 
     listing->page.entries = arena_alloc(call->arena, listing->page_size * sizeof *listing->page.entries);
     listing->page.next_token = STR("");
     arena_init(&listing->scratch, NULL, 0);
-    listing->request = (struct election_request){.op = OP_LIST_CHECKPOINTS,
-                                                 .kind = query->kind,
-                                                 .prefix = query->prefix,
-                                                 .is_complete = query->is_complete,
-                                                 .after = after,
-                                                 .page_size = READ_SIZE,
-                                                 .arena = &listing->scratch,
-                                                 .done = on_page,
-                                                 .user = listing};
+    listing->request =
+        (struct election_request){.op = OP_LIST_CHECKPOINTS,
+                                  .kind = query->kind,
+                                  .prefix = query->prefix,
+                                  .is_complete = query->is_complete,
+                                  .export_began = mono_add_ms(call->arrived, -query->waited_ms),
+                                  .after = after,
+                                  .page_size = READ_SIZE,
+                                  .arena = &listing->scratch,
+                                  .done = on_page,
+                                  .user = listing};
     read_page(listing);
 }
 
@@ -160,6 +165,7 @@ void checkpoint_listing_get(struct api_call *call)
                                                            .kind = str_of(in->kind),
                                                            .prefix = str_of(in->prefix),
                                                            .is_complete = in->complete,
+                                                           .waited_ms = in->waited,
                                                            .new_entry = new_checkpoint,
                                                            .respond = respond});
 }

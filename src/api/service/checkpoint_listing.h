@@ -19,6 +19,7 @@ struct listing_query {
     struct str kind;
     struct str prefix;
     bool is_complete;
+    int32_t waited_ms;
     /* Returns the message for a row, or NULL to omit the row. */
     void *(*new_entry)(const struct api_call *call, const struct election_leader *row);
     void (*respond)(struct api_call *call, const struct listing_page *page);

@@ -188,6 +188,7 @@ static bool read_checkpoints(struct redis_list *list)
     list->names = (struct election_request){.kind = request->kind,
                                             .prefix = request->prefix,
                                             .is_complete = request->is_complete,
+                                            .export_began = request->export_began,
                                             .after = list->after,
                                             .page_size = (uint32_t)(wanted < READS_MAX ? wanted : READS_MAX),
                                             .deadline = request->deadline,
