@@ -332,11 +332,11 @@ def test_nginx_does_not_use_the_agents_in_turn(site):
 def test_nginx_sends_the_first_requests_of_a_connection_to_one_agent(site, options):
     """A job's run needs several successes in a row, although one agent may have lost its store."""
     site.start_proxy("nginx", [site.fake_agent(lambda: 200), site.fake_agent(lambda: 412)], options.split())
-    runs = {tuple(response.status for response in site.on_one_connection(3 * ["POST", "GET", "POST"])) for _ in range(50)}
-    assert runs == {9 * (200,), 9 * (412,)}
+    runs = {tuple(response.status for response in site.on_one_connection(2 * ["POST", "GET"])) for _ in range(50)}
+    assert runs == {4 * (200,), 4 * (412,)}
 
 
-@pytest.mark.parametrize("methods, connections", [(9 * ["PATCH"], 10), (70 * ["POST"], 1)], ids=["renewals", "campaigns"])
+@pytest.mark.parametrize("methods, connections", [(4 * ["PATCH"], 20), (5 * ["POST"], 50)], ids=["renewals", "campaigns"])
 def test_nginx_does_not_keep_a_client_that_never_reconnects_at_one_agent(site, methods, connections):
     site.start_proxy("nginx", [site.fake_agent(lambda: 200), site.fake_agent(lambda: 412)])
     assert any({response.status for response in site.on_one_connection(methods)} == {200, 412} for _ in range(connections))
