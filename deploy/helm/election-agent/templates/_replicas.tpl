@@ -15,11 +15,10 @@ This template needs access to the cluster, so it prints nothing under `helm temp
 {{- $live := lookup "apps/v1" "Deployment" .Release.Namespace $name }}
 {{- if $live }}
   {{- $isSafeToOmit := not (dig "metadata" "annotations" "election-agent/keep-replicas" "" $live) }}
-  {{- $count := $live.spec.replicas }}
+  {{- /* An autoscaler ignores a Deployment with no replicas, so no revision may record 0 for a rollback. */}}
+  {{- $count := max $live.spec.replicas .Values.autoscaling.minReplicas }}
   {{- if not (lookup "autoscaling/v2" "HorizontalPodAutoscaler" .Release.Namespace $name) }}
     {{- $isSafeToOmit = false }}
-    {{- /* An autoscaler ignores a Deployment with no replicas. */}}
-    {{- $count = max $count .Values.autoscaling.minReplicas }}
   {{- end }}
   {{- range $manager := $live.metadata.managedFields }}
     {{- $fields := dig "fieldsV1" "f:spec" dict $manager }}
