@@ -43,7 +43,7 @@ class Client:
     def send(self, *words):
         parts = [f"*{len(words)}\r\n".encode()]
         for word in words:
-            data = word if isinstance(word, bytes) else str(word).encode()
+            data = word if isinstance(word, bytes) else str(word).encode(errors="surrogateescape")
             parts += [f"${len(data)}\r\n".encode(), data, b"\r\n"]
         self.socket.sendall(b"".join(parts))
 
@@ -59,7 +59,7 @@ class Client:
         if kind == b":":
             return int(text)
         if kind == b"$":
-            return None if text == "-1" else self.file.read(int(text) + 2)[:-2].decode(errors="replace")
+            return None if text == "-1" else self.file.read(int(text) + 2)[:-2].decode(errors="surrogateescape")
         if kind == b"*":
             return None if text == "-1" else [self.receive() for _ in range(int(text))]
         raise RedisError(f"no reply: {line!r}")
