@@ -43,15 +43,16 @@ def kotlin():
 
 @pytest.fixture
 def sidecars(tmp_path):
-    """sidecars(name) starts a sidecar that leads an election of its own."""
+    """sidecars(name) starts a sidecar that leads an election of its own, and sidecars(name, leader) one that follows."""
     api = KubeApi(port=free_port(), clock=clocks)
     (tmp_path / "kubeconfig").write_text(json.dumps(apiserver.kubeconfig(api, None, None)))
     started = []
 
-    def start(name):
+    def start(name, leader=None):
         api.put(pod(name))
-        started.append(sidecar := Elector(tmp_path / name, name, tmp_path / "kubeconfig", election=name))
-        sidecar.start().wait_for(sidecar.leads, "the sidecar to lead")
+        leader = leader or name
+        started.append(sidecar := Elector(tmp_path / name, name, tmp_path / "kubeconfig", election=leader))
+        sidecar.start().wait_for(lambda: sidecar.leader == leader, f"{leader} to lead")
         return sidecar
 
     yield start
@@ -85,7 +86,11 @@ def test_the_kotlin_example_leads_until_its_sidecar_hangs(bare_rig, kotlin, side
 
 @pytest.mark.parametrize("server", ["sidecar", "agent"])
 def test_subscribers_outlast_more_keepalives_than_fit_into_their_buffer(bare_rig, kotlin, sidecars, clock, server):
-    url = sidecars("stable").url + "sse" if server == "sidecar" else bare_rig.agent.url + "/election/default/job/events"
+    if server == "sidecar":
+        # A leader would stop and resume at each jump, because it has not read its Lease in time.
+        url = sidecars("follower", sidecars("stable").name).url + "sse"
+    else:
+        url = bare_rig.agent.url + "/election/default/job/events"
     subscribers = [bare_rig.spawn(*kotlin, "FollowKt", url, str(BUFFER_BYTES)),
                    bare_rig.spawn("python", "-c", SSECLIENT, url, **pypi.variables())]
     for subscriber in subscribers:
