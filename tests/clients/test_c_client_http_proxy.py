@@ -23,8 +23,10 @@ def lead_through_nginx(deployment: Deployment, candidate: Start, client: str, *a
 
 
 def keep_leading(leader: Leader, renewals: int) -> None:
+    """Each renewal gets a wait of its own, because twenty that first time out take about as long as one wait allows."""
     since = len(leader.balancer.renewals)
-    leader.wait_for(lambda: leader.balancer.statuses(since).count(200) >= renewals, f"{renewals} successful renewals")
+    for count in range(1, renewals + 1):
+        leader.wait_for(lambda: leader.balancer.statuses(since).count(200) >= count, f"{count} successful renewals")
 
 
 @pytest.mark.parametrize("client", ["libelection", "electctl"])
