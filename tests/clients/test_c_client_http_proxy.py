@@ -1,11 +1,13 @@
 """A proxy that picks an agent for each request, while one of two agents is silent or has no store."""
+import itertools
 import os
+import statistics
 
 import pytest
 
 from c_clients import faulty_host_environment
 from harness.agent import Agent
-from harness.clock import Clock
+from harness.clock import STEP_S, Clock
 from harness.faulty_proxy import CAUSE, FaultyProxy
 from test_c_client_store_outages import Deployment, Leader, deployment, outage  # noqa: F401
 from test_c_clients import Start, candidate, stack  # noqa: F401
@@ -40,10 +42,11 @@ def test_a_lone_leader_renews_at_the_agent_that_has_a_store(deployment: Deployme
     for link, agent in zip(links, agents):
         with outage(link):
             leader.wait_for(lambda: not agent.ready(), "the loss of the store")
-            since = len(leader.balancer.renewals)
             keep_leading(leader, 12)
-        assert "412 412 412 412" not in " ".join(map(str, leader.balancer.statuses(since)))
         leader.wait_for(agent.ready, "the agent's recovery")
+    # A retry does not wait for the clock. A whole call can still fail, if other requests take the working agent's turns.
+    delays = [retry.sent - failed.sent for failed, retry in itertools.pairwise(leader.balancer.renewals) if failed.status == 412]
+    assert not delays or statistics.median(delays) < STEP_S
 
 
 @pytest.mark.parametrize("client", ["libelection", "electctl"])

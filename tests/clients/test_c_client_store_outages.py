@@ -13,7 +13,7 @@ import pytest
 from c_clients import CClient
 from harness.agent import Agent
 from harness.callers import Callers
-from harness.clock import Clock
+from harness.clock import Clock, monotonic
 from harness.faulty_link import FaultyLink
 from harness.ports import free_port, is_listening
 from harness.postgres import Postgres
@@ -54,6 +54,7 @@ class Backend:
 class Renewal:
     port: int
     status: int | None = None  # until the response arrives
+    sent: float = dataclasses.field(default_factory=monotonic, compare=False)
 
 
 class Balancer(Endpoint):
