@@ -24,11 +24,11 @@ def lead_through_nginx(deployment: Deployment, candidate: Start, client: str, *a
     return leader
 
 
-def keep_leading(leader: Leader, renewals: int) -> None:
+def keep_leading(leader: Leader, renewals: int, step: float = STEP_S) -> None:
     """Each renewal gets a wait of its own, because twenty that first time out take about as long as one wait allows."""
     since = len(leader.balancer.renewals)
     for count in range(1, renewals + 1):
-        leader.wait_for(lambda: leader.balancer.statuses(since).count(200) >= count, f"{count} successful renewals")
+        leader.wait_for(lambda: leader.balancer.statuses(since).count(200) >= count, f"{count} successful renewals", step)
 
 
 @pytest.mark.parametrize("client", ["libelection", "electctl"])
@@ -45,7 +45,7 @@ def test_a_lone_leader_renews_at_the_agent_that_has_a_store(deployment: Deployme
             keep_leading(leader, 12)
         leader.wait_for(agent.ready, "the agent's recovery")
     # A retry does not wait for the clock. A whole call can still fail, if other requests take the working agent's turns.
-    delays = [retry.sent - failed.sent for failed, retry in itertools.pairwise(leader.balancer.renewals) if failed.status == 412]
+    delays = [retry.sent - failed.sent for failed, retry in itertools.pairwise(leader.balancer.renewals) if failed.status not in (None, 200)]
     assert not delays or statistics.median(delays) < STEP_S
 
 
@@ -58,7 +58,7 @@ def test_a_leader_outlasts_a_silent_agent(deployment: Deployment, candidate: Sta
     assert "request to agent failed" not in leader.client.output
     for agent in agents:
         agent.pause()
-        keep_leading(leader, 20)
+        keep_leading(leader, 20, step=0.05)  # Each timer fires up to a step late, so long steps leave too little time for copies.
         agent.go_on()
         keep_leading(leader, 2)
 

@@ -13,7 +13,7 @@ import pytest
 from c_clients import CClient
 from harness.agent import Agent
 from harness.callers import Callers
-from harness.clock import Clock, monotonic
+from harness.clock import STEP_S, Clock, monotonic
 from harness.faulty_link import FaultyLink
 from harness.ports import free_port, is_listening
 from harness.postgres import Postgres
@@ -128,8 +128,8 @@ class Leader:
     client: CClient
     balancer: Balancer
 
-    def wait_for(self, condition: Callable[[], object], what: str) -> None:
-        until(self.clock, self.client, lambda: self.client.all("canceled") or condition(), what)
+    def wait_for(self, condition: Callable[[], object], what: str, step: float = STEP_S) -> None:
+        until(self.clock, self.client, lambda: self.client.all("canceled") or condition(), what, step)
         assert not self.client.all("canceled"), f"the leader stopped before {what}:\n{self.client.output}"
 
     def wait_for_failures(self, count: int) -> None:
