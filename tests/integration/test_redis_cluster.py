@@ -1,5 +1,6 @@
 """Redis Clusters as nodes of the quorum: what happens inside of one of them must not be noticed by candidates."""
 import contextlib
+import time
 
 import pytest
 from harness.agent import wait_for
@@ -63,6 +64,9 @@ def fail_over(clock, nodes, replica):
 
     def takes_over():
         nonlocal asked
+        # Redis uses Nagle's algorithm on its outgoing cluster links, so a vote or its request can wait 40 ms of real time for a
+        # delayed TCP acknowledgment. Without this pause, the clock would pass the timeout of Redis's vote meanwhile.
+        time.sleep(0.05)
         if not is_master(replica) and clock.monotonic() > asked + 2:
             with contextlib.suppress(RedisError):  # it has just become the master
                 replica.call("CLUSTER", "FAILOVER")
@@ -125,14 +129,19 @@ def test_every_promise_holds_while_one_cluster_fails_over_is_resharded_and_loses
     settings = on_clusters(clusters, THREADS=2)
     two = [agents("one", **settings).start(), agents("two", **settings).start()]
     with Contenders(clock, two, TERM) as contenders:
-        for spare in spares:
+        for master, spare in zip(masters, spares):
+            master.call("CLIENT", "PAUSE", 1500, "WRITE")  # exceeds redis.operation_timeout (1 s), as a slow failover can
+            clock.advance(1.2)
             fail_over(clock, nodes, spare)
+            clock.advance(2)  # lets the contenders send requests to the new topology
         for slot in (slot_of(nodes[0], election) for election in contenders.ELECTIONS):
             source = agreed_owner(nodes, slot)
             move_slot(spares, slot, source, next(n for n in spares if n is not source))
             agreed_owner(nodes, slot)
+            clock.advance(2)
         for master in masters:
             fail_over(clock, nodes, master)  # back: to servers that the agents know as something else
+            clock.advance(2)
         victim = masters[0]
         victim.kill()
         clock.wait_for(lambda: is_master(spares[0]), "its replica to be promoted")
