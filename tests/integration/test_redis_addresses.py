@@ -1,4 +1,5 @@
 """Addresses that no longer lead to the server that a slot map or a list of shards names."""
+import itertools
 import re
 import socket
 import threading
@@ -10,7 +11,7 @@ from harness.ports import free_port
 from harness.redis_setup import PATIENT, make_cluster, on, servers  # noqa: F401
 from harness.replicated import Endpoint
 from harness.rest_calls import campaign, extend, says
-from test_redis_cluster import fail_over, on_clusters
+from test_redis_cluster import fail_over, move_slot, on_clusters, slot_of
 from test_redis_cluster_faults import elections_on, electctl
 
 TERM = 60000
@@ -25,6 +26,23 @@ class FormerAddress(Endpoint):
         self.flowing.set()
         self.listener = socket.create_server((ip, node.port))
         threading.Thread(target=self.accept, daemon=True).start()
+
+
+class SlowMap(Endpoint):
+    """A proxy for a server of a cluster with three shards."""
+
+    is_armed = False
+
+    def hold_next_map(self, clock):
+        """Waits for a slot map, and holds it until `flowing` is set."""
+        self.is_armed = True
+        clock.wait_for(lambda: not self.flowing.is_set(), "a slot map from this seed")
+
+    def hold(self, data):
+        if self.is_armed and b":5460\r\n" in data:
+            self.is_armed = False
+            self.flowing.clear()
+        self.flowing.wait()
 
 
 def restart_with_a_new_address(clock, nodes, node):
@@ -45,6 +63,21 @@ def keeps_renewing(clock, agent, tokens):
             assert status == 200, response["message"]
 
 
+def count_redirects(server):
+    match = re.search(r"errorstat_MOVED:count=(\d+)", server.call("INFO", "errorstats"))
+    return int(match[1]) if match else 0
+
+
+def add_primary(servers, clock, nodes):  # noqa: F811
+    """Adds a primary without slots to the cluster and to `nodes`."""
+    nodes += servers(1, *nodes[0].options)
+    for node in nodes[:-1]:
+        nodes[-1].call("CLUSTER", "MEET", "127.0.0.1", node.port)
+    ids = [node.call("CLUSTER", "MYID") for node in nodes]
+    clock.wait_for(lambda: all(one in node.call("CLUSTER", "NODES") for node in nodes for one in ids), "the new primary")
+    clock.wait_for(lambda: {"cluster_state:ok", "cluster_slots_assigned:16384"} <= set(nodes[-1].call("CLUSTER", "INFO").split()), "its map")
+
+
 def lead(agent, nodes, primaries):
     return {name: campaign(agent, name, "a", TERM)[1]["token"] for name in (next(elections_on(nodes, node)) for node in primaries)}
 
@@ -62,6 +95,59 @@ def test_primaries_that_list_their_former_addresses(agents, servers, clock, requ
         clock.advance(12)  # the operation timeout, for a read that a starting server has rejected
         keeps_renewing(clock, process, tokens)
         assert process.ready()
+
+
+@pytest.mark.parametrize("seed, successor", [(0, 3), pytest.param(1, 2, marks=pytest.mark.thorough)], ids=["without_slots", "with_slots"])
+def test_another_primary_takes_the_former_address_of_the_seed(agents, servers, clock, request, seed, successor):  # noqa: F811
+    nodes = make_cluster(servers, 3, "--appendonly", "yes")
+    settings = on_clusters([[nodes[seed]]], **PATIENT)
+    before = agents("before", **settings).start()
+    tokens = lead(before, nodes, nodes)
+    before.stop()
+    add_primary(servers, clock, nodes)
+    request.addfinalizer(FormerAddress(nodes[seed], nodes[successor]).stop)
+    restart_with_a_new_address(clock, nodes, nodes[seed])
+    agent = agents(**settings).start(clock=clock)
+    for _ in range(12):  # these renewals may fail until the agent has followed a redirect
+        clock.advance(1)
+        for name, token in tokens.items():
+            clock.call(extend, agent, name, "a", TERM, token=token)
+    redirects = count_redirects(nodes[successor])
+    assert redirects > 0
+    keeps_renewing(clock, agent, tokens)
+    assert count_redirects(nodes[successor]) == redirects
+    assert agent.ready()
+
+
+@pytest.mark.parametrize("destination", [2, pytest.param(3, marks=pytest.mark.thorough)], ids=["listed", "new"])
+def test_resharding_does_not_lead_to_a_seed_of_another_cluster(agents, servers, clock, request, destination):  # noqa: F811
+    nodes, (stranger,) = make_cluster(servers, 3, "--appendonly", "yes"), make_cluster(servers, 1)
+    add_primary(servers, clock, nodes)
+    seed, former_seed = SlowMap(nodes[0]), FormerAddress(nodes[1], None)
+    request.addfinalizer(seed.stop)
+    request.addfinalizer(former_seed.stop)
+    restart_with_a_new_address(clock, nodes, nodes[1])
+    # The new primary is a seed too, because the map's source changes while an owner has no connection.
+    nodes[3].shut_down()
+    url = f"{seed.url}?addr={FORMER_IP}:{nodes[1].port}&addr=127.0.0.1:{nodes[3].port}"
+    agent = agents(**on([url], REDIS_MODE="cluster", **PATIENT)).start()
+    first, second, kept = itertools.islice(elections_on(nodes[:3], nodes[1]), 3)
+    tokens = {name: campaign(agent, name, "a", TERM)[1]["token"] for name in (first, second, kept)}
+    clock.advance(2)
+    former_seed.target = stranger
+    nodes[3].start()
+    clock.wait_for(lambda: all("cmdstat_script|load" in node.call("INFO", "commandstats") for node in (stranger, nodes[3])), "the connections")
+    clock.wait_for(lambda: all("cluster_state:ok" in node.call("CLUSTER", "INFO") for node in nodes), "the cluster")
+
+    for name, owner in (first, nodes[destination]), (second, nodes[2]):
+        seed.hold_next_map(clock)
+        move_slot(nodes, slot_of(nodes[0], name), nodes[1], owner)
+        clock.call(extend, agent, name, "a", TERM, token=tokens[name])
+        seed.flowing.set()
+        clock.advance(2)
+    keeps_renewing(clock, agent, tokens)
+    assert stranger.call("KEYS", "*") == []
+    seed.hold_next_map(clock)  # a change of the source could select the other cluster later
 
 
 @pytest.mark.thorough
