@@ -45,8 +45,7 @@ def redis_server(directory: pathlib.Path, *options: str) -> Server:
 
 
 def go(directory: pathlib.Path, *arguments: str) -> None:
-    installed = ROOT / ".deps/go-nocgo/bin/go"
-    subprocess.run([installed if installed.exists() else "go", *arguments], cwd=directory, env={**os.environ, "GOWORK": "off"}, check=True, timeout=1800)
+    subprocess.run(["go", *arguments], cwd=directory, env={**os.environ, "GOWORK": "off"}, check=True, timeout=1800)
 
 
 def build_loadgen() -> None:

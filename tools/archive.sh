@@ -44,7 +44,7 @@ Election Agent: leader election as a service
 
 Copy the programs in bin to a directory in PATH. Each has --help.
 
-  election-agent  The server. By default, it listens on all addresses without authentication.
+  election-agent  The server. By default, it listens on localhost without authentication.
   electctl        Runs a command on one host at a time, and inspects elections.
   elector         A leader election sidecar for Kubernetes.
 

@@ -27,15 +27,19 @@ build_typescript() {
 
 # The layout is that of a module proxy, for GOPROXY=file://DIRECTORY/go.
 build_go() {
-    local module dir released
+    local module dir released minimum
     module=$(sed -n 's/^module //p' go.mod)
     dir=$out/go/$module/@v
     mkdir -p "$dir" "$work/zip/$module@v$version"
     cp -r . "$work/zip/$module@v$version"
     # `go get` reads the go.mod of the version that a program requires before it can upgrade it.
-    # go.sum has that file's checksum. Each release in the changelog has this text.
+    # go.sum has that file's checksum, so each release in the changelog keeps its text.
     sed -n 's/^## \([0-9][0-9.]*\).*/\1/p' "$root/CHANGELOG.md" | while read -r released; do
-        printf 'module %s\n\ngo 1.21\n' "$module" >"$dir/v$released.mod"
+        case $released in
+        0.* | 1.[01].*) minimum=1.21 ;;
+        *) minimum=1.27 ;;
+        esac
+        printf 'module %s\n\ngo %s\n' "$module" "$minimum" >"$dir/v$released.mod"
     done
     cp go.mod "$dir/v$version.mod"
     echo "v$version" >"$dir/list"
@@ -49,7 +53,7 @@ build_java() {
     local name=$out/election-agent-client-$version
     local jvm=(-J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC) # halves the CPU time of a short run
     grep -q "<version>$version<" pom.xml || { echo "pom.xml: expected version $version" >&2; return 1; }
-    find src/main -name '*.java' -exec javac "${jvm[@]}" --release 17 -encoding UTF-8 -g -d classes {} +
+    find src/main -name '*.java' -exec javac "${jvm[@]}" --release 25 -encoding UTF-8 -g -d classes {} +
     install -D -m 644 -t common/META-INF LICENSE README.md
     jar --create --file "$name.jar" --module-version "$version" -C classes . -C common .
     jar --create --file "$name-sources.jar" -C src/main/java . -C common .

@@ -46,6 +46,9 @@ checkout=$home/election-agent
 git clone --quiet --no-hardlinks . "$root$checkout"
 git diff --binary HEAD | git -C "$root$checkout" apply --index --allow-empty
 if $release; then
+    # Debian 12 has no JDK 25.
+    cp -rL "$(dirname "$(readlink -f "$(command -v javac)")")/.." "$root/opt/jdk"
+    path=/opt/jdk/bin:$path
     command=(make -C "$checkout" release)
 else
     download="election-agent-main (1)" # the name of a second download

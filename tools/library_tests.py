@@ -65,10 +65,12 @@ def version(pattern: str, *command: str) -> int:
 
 
 def python() -> Counts:
-    if not importlib.util.find_spec("pytest"):
+    """Prefers the Python in PATH, because Debian's, which runs this script, is older than the library requires."""
+    program = "python3" if version(r"pytest (\d+)", "python3", "-m", "pytest", "--version") else sys.executable
+    if program == sys.executable and not importlib.util.find_spec("pytest"):
         return skip("python", "pytest is not installed, so no Python test ran")
     with tempfile.TemporaryDirectory() as work:
-        return run_suite("python", from_reports(work), [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", f"--junitxml={work}/report.xml"])
+        return run_suite("python", from_reports(work), [program, "-m", "pytest", "-q", "-p", "no:cacheprovider", f"--junitxml={work}/report.xml"])
 
 
 def typescript() -> Counts:
@@ -80,17 +82,16 @@ def typescript() -> Counts:
 
 
 def go() -> Counts:
-    program = shutil.which(str(ROOT / ".deps/go-nocgo/bin/go")) or "go"
-    if version(r"go1\.(\d+)", program, "version") < 21:
-        return skip("go", "Go 1.21 or later is not installed")
-    return run_suite("go", count_go, ["GOWORK=off", program, "test", "-v", "-count=1", "-vet=off", "-timeout=5m", "./..."])  # `make lint` runs vet
+    if version(r"go1\.(\d+)", "go", "version") < 27:
+        return skip("go", "Go 1.27 or later is not installed")
+    return run_suite("go", count_go, ["GOWORK=off", "go", "test", "-v", "-count=1", "-vet=off", "-timeout=5m", "./..."])  # `make lint` runs vet
 
 
 def java() -> Counts:
     """Uses Debian's JUnit, because Maven would download its plugins."""
     javac, jars = ["javac", *(f"-J{flag}" for flag in JVM)], [f"/usr/share/java/{name}.jar" for name in JUNIT_JARS]
-    if version(r"javac (\d+)", *javac, "-version") < 17:
-        return skip("java", "JDK 17 or later is not installed; run tools/deps.sh clients")
+    if version(r"javac (\d+)", *javac, "-version") < 25:
+        return skip("java", "JDK 25 or later is not installed")
     if not os.path.exists(jars[0]):
         return skip("java", "junit5 is not installed")
     sources = map(str, ROOT.glob("clients/java/src/*/java/electionagent/client/*.java"))

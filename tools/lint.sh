@@ -40,7 +40,7 @@ types() {
 }
 
 porcupine() (
-    export PATH=$PWD/.deps/go-nocgo/bin:$PATH:$PWD/.deps/golangci-lint/bin GOWORK=off
+    export PATH=$PWD/.deps/golangci-lint/bin:$PATH GOWORK=off
     cd tests/chaos/porcupine && ! grep . <(gofmt -d . 2>&1) && golangci-lint run --allow-parallel-runners --config ../../../clients/go/.golangci.yml
 )
 

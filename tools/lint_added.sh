@@ -37,7 +37,7 @@ lint_lua() {
 # tsc also reports errors in the exempt modules that a new one imports.
 check_web_types() {
     local output
-    output=$("$NODE_TOOLS/tsc" --noEmit --pretty false --allowJs --checkJs --skipLibCheck --target es2022 --module es2022 \
+    output=$("$NODE_TOOLS/tsc" --noEmit --pretty false --allowJs --checkJs --skipLibCheck --strict false --target es2022 --module es2022 \
         --lib es2022,dom,dom.iterable --typeRoots /dev/null "${web[@]}" 2>&1) && return 0
     grep -q '): error TS' <<<"$output" || { echo "$output"; return 1; }
     ! grep -F -f <(printf '%s(\n' "${web[@]}") <<<"$output"

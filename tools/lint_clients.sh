@@ -3,7 +3,7 @@
 # Usage: lint_clients.sh [python] [typescript] [go] [java]   (default: all four)
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
-PATH=$PWD/.deps/go-nocgo/bin:$PATH:$PWD/.deps/ruff/bin:$PWD/.deps/golangci-lint/bin
+PATH=$PWD/.deps/golangci-lint/bin:$PATH:$PWD/.deps/ruff/bin
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 status=0
@@ -25,7 +25,7 @@ test_files() { # PATTERN
 lint_python() {
     check clients/python ruff check --no-cache
     check clients/python ruff format --no-cache --diff
-    check clients/python mypy --python-version 3.9 --cache-dir /dev/null src tests
+    check clients/python mypy --cache-dir /dev/null src tests
 }
 
 lint_typescript() {
@@ -49,7 +49,7 @@ lint_java() {
     local sources=(clients/java/src/main/java/electionagent/client/*.java)
     local jvm=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC) # halves the CPU time of a short run
     mapfile -t files < <(test_files '*.java' && find clients/java/src/test -name '*.java')
-    check . javac "${jvm[@]/#/-J}" --release 17 -Xlint:all -Xdoclint:all,-missing -Werror -d "$work" "${sources[@]}"
+    check . javac "${jvm[@]/#/-J}" --release 25 -Xlint:all -Xdoclint:all,-missing -Werror -d "$work" "${sources[@]}"
     JAVA_ARGS=${jvm[*]} check . silent checkstyle -c /google_checks.xml "${sources[@]}" "${files[@]}"
 }
 

@@ -67,6 +67,19 @@ jobs:
             echo "tag $GITHUB_REF_NAME does not match the version in meson.build; expected v$version" >&2
             exit 1
           fi
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.work
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "25"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
       # tools/deps.sh uses micromamba for the programs that Debian 12 lacks.
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -1,3 +1,3 @@
 module election-agent.example/clients/go
 
-go 1.21
+go 1.27

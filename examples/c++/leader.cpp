@@ -3,7 +3,7 @@
  *
  * A Leadership object campaigns for as long as it exists, and calls a function while it is the leader.
  *
- *     c++ -std=c++17 leader.cpp -o leader $(pkg-config --cflags --libs election)
+ *     c++ -std=c++23 leader.cpp -o leader $(pkg-config --cflags --libs election)
  */
 #include <chrono>
 #include <csignal>

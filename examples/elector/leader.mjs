@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Prints the current leader and every change until Ctrl-C or SIGTERM. Requires Node.js 18 or later.
+// Prints the current leader and every change until Ctrl-C or SIGTERM.
 //
 // ELECTOR_SSE_URL is the sidecar (default: http://localhost:6060/sse). POD_NAME defaults to the host name.
 import { hostname } from 'node:os'

@@ -5,7 +5,7 @@
 #     docker run -e EA_STORE=postgres://app@db/app -e PGPASSWORD app
 
 # Replace this stage with your application, on any Linux image.
-FROM python:3.13-slim AS app
+FROM python:3.15-slim AS app
 WORKDIR /app
 COPY app.py *.whl ./
 RUN pip install --no-cache-dir ./*.whl

@@ -57,5 +57,5 @@ def ask(adapter, command, event=None):
 def python_program(rig, code, **variables):
     """Starts a short program that uses the Python library and the rig's agent."""
     imports = "import asyncio, queue, threading\nfrom election_agent import *\n"
-    return rig.spawn("/usr/bin/python3", "-c", imports + textwrap.dedent(code), PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=rig.agent.url,
+    return rig.spawn(sdk.python(), "-c", imports + textwrap.dedent(code), PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=rig.agent.url,
                      **variables)

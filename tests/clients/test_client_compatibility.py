@@ -70,11 +70,11 @@ def programs_with_released_library(release, language, directory, *paths):
                 for program in programs]
     if language == "typescript":
         package = directory / "node_modules/election-agent-client"
-        sdk.execute(sdk.TSC, "--noCheck", "--noResolve", "--isolatedModules", "--lib", "es5", "--target", "es2022", "--module", "node16",
+        sdk.execute(sdk.TSC, "--noCheck", "--noResolve", "--isolatedModules", "--lib", "es5", "--target", "es2025", "--module", "nodenext",
                     "--outDir", package / "dist", *library.glob("src/*ts"), cwd=directory)
         shutil.copy(library / "package.json", package)
         return [["node", program] for program in programs]
-    return [["env", f"PYTHONPATH={library}/src", "/usr/bin/python3", program] for program in programs]
+    return [["env", f"PYTHONPATH={library}/src", sdk.python(), program] for program in programs]
 
 
 @pytest.mark.parametrize("release", SAMPLE)
@@ -178,4 +178,4 @@ def test_typescript_code_can_construct_a_released_status(tmp_path):
         export const statuses: Status[] = [{ running: false, leading: false }, new Election('job').status()]
         export const failures: number[] = [new Election('job'), new Shards('job', 1)].map((one) => one.status().consecutiveFailures)
     """)
-    sdk.execute(sdk.TSC, "--noEmit", "--strict", "--skipLibCheck", "--module", "node16", "--target", "es2022", "status.mts", cwd=tmp_path)
+    sdk.execute(sdk.TSC, "--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2025", "status.mts", cwd=tmp_path)

@@ -83,7 +83,7 @@ public class ShardExit {
 
 
 def python(rig, statement):
-    return rig.spawn("env", "--default-signal=INT", "/usr/bin/python3", "-c", PYTHON + statement, PYTHONPATH=sdk.library("python"),
+    return rig.spawn("env", "--default-signal=INT", sdk.python(), "-c", PYTHON + statement, PYTHONPATH=sdk.library("python"),
                      ELECTION_ENDPOINTS=rig.agent.url)
 
 

@@ -273,8 +273,6 @@ def test_a_failed_request_keeps_no_variable_of_its_python_caller(bare_rig: Rig) 
 
 @thorough
 def test_a_coroutine_that_checks_its_lease_stops_although_its_cancellation_is_discarded(bare_rig: Rig) -> None:
-    """Before Python 3.12, asyncio.wait_for discards a cancellation that coincides with a result."""
-    assert any("wait_for" in text and "is_valid" in text for text in (sdk.ROOT / "docs/clients/python.md").read_text().split("\n\n"))
     program = python_program(bare_rig, f"""
         async def consume(lease):
             while lease.is_valid():

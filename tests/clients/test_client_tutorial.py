@@ -26,7 +26,7 @@ npm() {
     for name in "${@:2}"; do
         name=${name%@[0-9]*}
         ln -s "$REGISTRY/$name" "node_modules/$name"
-        [ "$name" != typescript ] || ln -s ../typescript/bin/tsc node_modules/.bin/
+        [ "$name" != typescript ] || ln -s "$REGISTRY/.bin/tsc" node_modules/.bin/
     done
 }
 """

@@ -239,4 +239,4 @@ def test_released_uses_of_lease_and_the_new_types_compile(tmp_path):
         new Jobs({ termMs: 1000, maxRuns: 1, errorMessages: true }).add('report', '@daily', work, { zone: 'UTC', attempts: 1, timeoutMs: 1 })
         export const status: JobsStatus = new Jobs().status()
     """)
-    sdk.execute(sdk.TSC, "--noEmit", "--strict", "--skipLibCheck", "--module", "node16", "--target", "es2022", "main.mts", cwd=tmp_path)
+    sdk.execute(sdk.TSC, "--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2025", "main.mts", cwd=tmp_path)

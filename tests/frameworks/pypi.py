@@ -18,9 +18,9 @@ CERTIFICATES = {name: value for name, value in os.environ.items() if name.starts
 def newest_python():
     """Prefers the version that tools/deps.sh installs."""
     for path in (servers.INSTALLED / "python=3.15/bin/python3", shutil.which("python3"), "/usr/bin/python3"):
-        if path and os.path.exists(path) and sdk.execute(path, "-c", "import sys; print(sys.version_info >= (3, 12))", cwd="/") == "True\n":
+        if path and os.path.exists(path) and sdk.execute(path, "-c", "import sys; print(sys.version_info >= (3, 15))", cwd="/") == "True\n":
             return pathlib.Path(path)
-    pytest.skip("the frameworks need Python 3.12 or later: tools/deps.sh takes it from conda-forge where there is micromamba")
+    pytest.skip("the frameworks need Python 3.15 or later: tools/deps.sh takes it from conda-forge where there is micromamba")
 
 
 @functools.cache

@@ -46,7 +46,7 @@ def pip_environment(directory: pathlib.Path) -> dict[str, str]:
     backend = directory / "backend"
     backend.mkdir()
     (backend / "flit_core").symlink_to(pathlib.Path(importlib.util.find_spec("flit_core").origin).parent)
-    return sdk.environment(PATH="/usr/bin:/bin", PYTHONPATH=backend, PIP_NO_INDEX=1, PIP_NO_BUILD_ISOLATION=0)
+    return sdk.environment(PATH=f"{pathlib.Path(sdk.python()).parent}:/usr/bin:/bin", PYTHONPATH=backend, PIP_NO_INDEX=1, PIP_NO_BUILD_ISOLATION=0)
 
 
 def test_every_section_with_commands_has_a_test() -> None:

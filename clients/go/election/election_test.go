@@ -182,7 +182,7 @@ func TestSystemClockAndTimerAgreeWithUptime(t *testing.T) {
 
 func TestJitterCoversItsRange(t *testing.T) {
 	low, high := time.Hour, time.Duration(0)
-	for i := 0; i < 200; i++ {
+	for range 200 {
 		delay := jitter(100, 200)
 		low, high = min(low, delay), max(high, delay)
 	}

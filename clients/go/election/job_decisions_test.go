@@ -139,7 +139,7 @@ func TestADamagedRecordIsAnErrorOrGivesADecision(t *testing.T) {
 	daily := must(parseSchedule("0 2 * * *", "", 0))
 	damage := append(strings.Split(`09-"{}[],:.eZ\`, ""), "", "null", "1e99")
 	var rejected, ran bool
-	for i := 0; i < 300; i++ {
+	for range 300 {
 		at := random.Intn(len(text))
 		damaged, err := parseRecord(text[:at] + damage[random.Intn(len(damage))] + text[min(at+random.Intn(4), len(text)):])
 		if err != nil {

@@ -76,7 +76,7 @@ func TestARetiredJobRecordIsNotACheckpoint(t *testing.T) {
 func TestOneLocalMemberOwnsEveryShard(t *testing.T) {
 	t.Setenv("ELECTION_BEARER_FILE", "/nonexistent/bearer") // must be ignored
 	var token int64
-	for round := 0; round < 2; round++ {
+	for range 2 {
 		shards := must(NewShards(t.Name(), 4, Options{Endpoints: []string{localEndpoint}, Metadata: "web:80"}))
 		succeed(t, shards.Supervise(nil, nil))
 		for !slices.Equal(shards.Held(), []int{0, 1, 2, 3}) {

@@ -124,11 +124,9 @@ func (s *eventStream) open(ctx context.Context) {
 	ctx, s.cancel = context.WithCancel(ctx)
 	arrived, ended := make(chan struct{}, 1), make(chan error, 1)
 	s.opened, s.arrived, s.ended = time.Now(), arrived, ended
-	s.reader.Add(1)
-	go func() {
-		defer s.reader.Done()
+	s.reader.Go(func() {
 		ended <- s.client.events(ctx, arrived)
-	}()
+	})
 }
 
 func (s *eventStream) close() {

@@ -81,9 +81,7 @@ func (m *member) start(ctx context.Context, shard int) {
 	shardCtx, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	c := &candidate{opts: s.opts, session: s, stop: stop}
 	m.candidates[shard] = c
-	m.goroutines.Add(1)
-	go func() {
-		defer m.goroutines.Done()
+	m.goroutines.Go(func() {
 		defer stop(nil)
 		if err := m.lead(shardCtx, shard, c); err != nil {
 			m.end(err)
@@ -94,7 +92,7 @@ func (m *member) start(ctx context.Context, shard int) {
 		if ctx.Err() == nil && slices.Contains(m.assigned, shard) {
 			m.start(ctx, shard)
 		}
-	}()
+	})
 }
 
 // bind returns the work of one shard.

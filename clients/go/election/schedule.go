@@ -167,7 +167,7 @@ func parseCron(words []string, zone *time.Location) (func(start, end int64) int6
 			word = "*"
 		}
 		starred[i] = word[0] == '*'
-		for _, item := range strings.Split(word, ",") {
+		for item := range strings.SplitSeq(word, ",") {
 			values, err := cronFields[i].parse(item)
 			if err != nil {
 				return nil, fmt.Errorf("%s %q: %w", cronFields[i].name, item, err)
@@ -179,7 +179,7 @@ func parseCron(words []string, zone *time.Location) (func(start, end int64) int6
 		days: sets[2], months: sets[3], weekdays: sets[4] | sets[4]>>sunday,
 		fixed: !starred[0] && !starred[1], needsBothDays: starred[2] || starred[4], zone: zone,
 	}
-	for minute := 0; minute < 24*60; minute++ {
+	for minute := range 24 * 60 {
 		if sets[0].has(minute%60) && sets[1].has(minute/60) {
 			c.seconds = append(c.seconds, int64(minute)*60)
 		}

@@ -65,7 +65,7 @@ func NewShards(name string, count int, opts Options) (*Shards, error) {
 	}
 	s.health.work = newWorkFailures(&s.group.opts, true)
 	s.client = s.group.clientFor(e.client, "groups", name)
-	for shard := 0; shard < count; shard++ {
+	for shard := range count {
 		s.lookups = append(s.lookups, s.group.clientFor(e.lookups, "election", s.group.shardElection(shard)))
 	}
 	return s, nil

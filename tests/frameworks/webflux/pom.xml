@@ -12,6 +12,7 @@
   <artifactId>subscriber</artifactId>
   <version>1</version>
   <properties>
+    <java.version>25</java.version>
     <kotlin.version>2.4.21</kotlin.version>
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
   </properties>
