@@ -126,7 +126,7 @@ func (c candidate) withEtcd(ctx context.Context) {
 }
 
 func (c candidate) withHold(ctx context.Context) {
-	conn, err := grpc.Dial(c.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(c.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	check(err)
 	for ; ctx.Err() == nil; time.Sleep(time.Second) {
 		c.hold(ctx, conn)

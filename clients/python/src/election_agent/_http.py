@@ -16,14 +16,14 @@ import threading
 from collections.abc import Callable, Generator, Iterable
 from contextlib import closing, suppress
 from http.client import HTTPException, HTTPResponse, IncompleteRead
-from typing import Any, NamedTuple, Optional, TypeVar, cast
+from typing import Any, NamedTuple, TypeVar, cast
 
 from ._timing import TICK, Flag, Stopwatch
 
 T = TypeVar("T")
 
 Address = tuple[int, tuple[Any, ...]]  # the family and the socket address
-Wait = tuple[Optional[socket.socket], int]  # without a socket, the operation is polled
+Wait = tuple[socket.socket | None, int]  # without a socket, the operation is polled
 Operation = Generator[Wait, None, T]  # may be resumed before its socket is ready
 
 _MAX_RESPONSE_BYTES = 64 * 1024

@@ -9,7 +9,7 @@ import json
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any, TypeVar
 
 from ._errors import ElectionError
@@ -237,7 +237,7 @@ def _time(members: dict[str, Any], name: str) -> int:
         raise _invalid(name)
     year, month, day, hour, minute, second, milliseconds = map(int, match.groups("0"))
     try:
-        time = datetime(year, month, day, hour, minute, second, tzinfo=timezone.utc)
+        time = datetime(year, month, day, hour, minute, second, tzinfo=UTC)
     except ValueError:
         raise _invalid(name) from None
     return (time - EPOCH) // _MILLISECOND + milliseconds

@@ -8,12 +8,12 @@ from __future__ import annotations
 import bisect
 import re
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from zoneinfo import ZoneInfo
 
 from ._errors import ConfigError
 
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 DAY_FIELDS_WARNING = (
     "schedule restricts both day of month and day of week, which other schedulers combine"
     " differently; restrict only the day of week, and check the date in the function"
@@ -61,7 +61,7 @@ class Schedule:
             prefixes.append(words.pop(0))
         if len(prefixes) > 1:
             raise ConfigError("the time zone is specified twice")
-        self.zone = _load_zone(prefixes[0].partition("=")[2]) if prefixes else timezone.utc
+        self.zone = _load_zone(prefixes[0].partition("=")[2]) if prefixes else UTC
         self._times: _Cron | _Every
         if words and words[0].lower() == "@every":
             if prefixes:
@@ -277,7 +277,7 @@ def _load_zone(name: str) -> tzinfo:
     if len(name) >= 2 and name[0] == name[-1] and name[0] in "\"'":
         name = name[1:-1]
     if name in _UTC_NAMES:  # needs no zone data
-        return timezone.utc
+        return UTC
     try:
         return ZoneInfo(name)
     except (KeyError, ValueError, OSError):
