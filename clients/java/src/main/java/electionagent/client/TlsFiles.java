@@ -104,6 +104,10 @@ final class TlsFiles {
       if (roots.size() == 0) {
         throw new CertificateException("no certificate found");
       }
+      // The JDK ignores a truncated last certificate, as in a file that is being written.
+      if (roots.size() < text.lines().filter("-----BEGIN CERTIFICATE-----"::equals).count()) {
+        throw new CertificateException("a certificate is incomplete");
+      }
       var factory = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
       factory.init(roots);
       trustManagers = factory.getTrustManagers();
