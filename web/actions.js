@@ -86,7 +86,7 @@ export class Actions {
     const { leader, expires_in: left } = this.info;
     this.told.classList.remove('bad');
     say(this.told, drain && leader ? `Waiting for ${leader} to stop, or for its lease to expire (${span(Number(left))} left).` : '');
-    let text = '';
+    let text;
     let isProblem = true;
     try {
       const result = await operation;

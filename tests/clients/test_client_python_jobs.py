@@ -308,7 +308,7 @@ jobs = Jobs(after_run=lambda: jobs.close())
 jobs.add("report", "{owed(bare_rig.agent).schedule}", print)
 jobs.run()
 """
-    program = bare_rig.spawn(sdk.python(), "-c", code, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url)
+    program = bare_rig.spawn("/usr/bin/python3", "-c", code, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url)
     assert program.ended(60) == 0 and last_attempt(bare_rig.agent)[0] == "succeeded", program.output
     warnings = [line for line in program.log if "threads are monkey-patched" in line]
     assert [library in line and "separate process" in line for line in warnings] == ([True] if library else [])

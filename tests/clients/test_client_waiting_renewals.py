@@ -53,12 +53,12 @@ def test_a_renewal_survives_an_outage_without_a_new_connection(rig: Any, link: F
 @pytest.mark.thorough
 @pytest.mark.parametrize("language", ["python"])
 def test_a_renewal_survives_an_outage_with_gevent(rig: Any, link: FaultyLink) -> None:
-    python, adapter = rig.command
+    adapter = rig.command[1]
     prelude = f"from gevent import monkey; monkey.patch_all(); import sys; sys.path.insert(0, {str(adapter.parent)!r})"
     # gevent does not patch standard input, whose reads would block every greenlet.
     stdin = "from gevent.fileobject import FileObject; sys.stdin = FileObject(0, 'r')"
     code = f"{prelude}; {stdin}; import adapter"
-    check_survival(rig, link, rig.leader(command=[python, "-c", code], term=TERM))
+    check_survival(rig, link, rig.leader(command=["/usr/bin/python3", "-c", code], term=TERM))
 
 
 def check_survival(rig: Any, link: FaultyLink, leader: sdk.Adapter) -> None:

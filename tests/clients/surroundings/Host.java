@@ -4,6 +4,7 @@ import electionagent.client.Lease;
 import electionagent.client.Shards;
 import java.io.BufferedReader;
 import java.io.FileDescriptor;
+import java.io.FileInputStream;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.InputStreamReader;
@@ -15,6 +16,8 @@ import java.util.logging.Logger;
 
 /** A service whose logger, resolver and runtime can fail. See test_client_surroundings.py. */
 public class Host {
+  // System.in allocates its buffer at first use, when the heap can be full.
+  static final FileInputStream IN = new FileInputStream(FileDescriptor.in);
   // These lines are printed while the heap is full. Each starts with a newline, because the JVM
   // reports an uncaught error in several writes to the same pipe.
   static final FileOutputStream OUT = new FileOutputStream(FileDescriptor.out);
@@ -69,14 +72,14 @@ public class Host {
   }
 
   static void fillHeapUntilNextLine() throws IOException {
-    OUT.write(OK, 0, System.in.available()); // loads the classes while that is possible
+    OUT.write(OK, 0, IN.available()); // loads the classes while that is possible
     try {
       while (true) {
         ballast = new Object[] {ballast};
       }
     } catch (OutOfMemoryError e) {
       OUT.write(OK);
-      System.in.read();
+      IN.read();
       ballast = null;
     }
   }
@@ -104,7 +107,7 @@ public class Host {
       jobs.add("job", "@every 1s", (lease, at) -> work(lease));
       jobs.supervise();
     }
-    var input = new BufferedReader(new InputStreamReader(System.in));
+    var input = new BufferedReader(new InputStreamReader(IN));
     for (String line; (line = input.readLine()) != null; OUT.write(OK)) {
       fault = line;
       if (line.equals("no_memory")) {
