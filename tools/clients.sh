@@ -53,6 +53,7 @@ build_java() {
     local name=$out/election-agent-client-$version
     local jvm=(-J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC) # halves the CPU time of a short run
     grep -q "<version>$version<" pom.xml || { echo "pom.xml: expected version $version" >&2; return 1; }
+    [[ $(javac --version 2>&1) =~ javac\ (2[5-9]|[3-9][0-9]) ]] || { echo "the Java library requires JDK 25 or later in PATH" >&2; return 1; }
     find src/main -name '*.java' -exec javac "${jvm[@]}" --release 25 -encoding UTF-8 -g -d classes {} +
     install -D -m 644 -t common/META-INF LICENSE README.md
     jar --create --file "$name.jar" --module-version "$version" -C classes . -C common .

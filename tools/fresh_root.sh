@@ -14,7 +14,7 @@ PATH=$PATH:/usr/sbin
 
 if [ "$(id -u)" != 0 ]; then
     sudo -n true 2>/dev/null || { echo "cannot create a Debian root: root privileges are required" >&2; exit 77; }
-    exec sudo --preserve-env=DEBIAN_MIRROR,SSL_CERT_FILE,http_proxy,https_proxy,no_proxy tools/fresh_root.sh "$@"
+    exec sudo --preserve-env=DEBIAN_MIRROR,JAVA_HOME,SSL_CERT_FILE,http_proxy,https_proxy,no_proxy tools/fresh_root.sh "$@"
 fi
 
 user=user keep=false release=false suite=bookworm
@@ -27,6 +27,11 @@ for argument; do
     *) echo "usage: fresh_root.sh [--as-root] [--keep] [--release] [bookworm|trixie]" >&2; exit 2 ;;
     esac
 done
+
+if $release && ! grep -qsE '^JAVA_VERSION="(2[5-9]|[3-9][0-9])' "${JAVA_HOME:-}/release"; then
+    echo "--release requires JAVA_HOME to name a JDK 25 or later, because Debian 12 has none" >&2
+    exit 2
+fi
 
 root=$(mktemp -d "/var/tmp/election-$suite.XXXXXX")
 trap 'if $keep; then echo "The root remains in $root"; else rm -rf --one-file-system "$root"; fi' EXIT
@@ -46,8 +51,7 @@ checkout=$home/election-agent
 git clone --quiet --no-hardlinks . "$root$checkout"
 git diff --binary HEAD | git -C "$root$checkout" apply --index --allow-empty
 if $release; then
-    # Debian 12 has no JDK 25.
-    cp -rL "$(dirname "$(readlink -f "$(command -v javac)")")/.." "$root/opt/jdk"
+    cp -rL "$JAVA_HOME" "$root/opt/jdk"
     path=/opt/jdk/bin:$path
     command=(make -C "$checkout" release)
 else

@@ -67,9 +67,6 @@ jobs:
             echo "tag $GITHUB_REF_NAME does not match the version in meson.build; expected v$version" >&2
             exit 1
           fi
-      - uses: actions/setup-python@v6
-        with:
-          python-version: "3.15"
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.work
@@ -85,6 +82,13 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      # The Python of actions/setup-python needs a newer glibc than this container has.
+      - name: Install Python 3.15
+        run: |
+          micromamba create -y -q -p /opt/python -c conda-forge --override-channels python=3.15 pip
+          mkdir /opt/python-bin
+          ln -s /opt/python/bin/python3 /opt/python-bin/
+          echo /opt/python-bin >>"$GITHUB_PATH"
       - run: .ci/run ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && '--full' || '' }}
       - if: github.ref_type == 'tag'
         run: make release test-release

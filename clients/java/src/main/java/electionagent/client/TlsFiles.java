@@ -105,7 +105,8 @@ final class TlsFiles {
         throw new CertificateException("no certificate found");
       }
       // The JDK ignores a truncated last certificate, as in a file that is being written.
-      if (roots.size() < text.lines().filter("-----BEGIN CERTIFICATE-----"::equals).count()) {
+      var blocks = text.lines().filter(line -> line.startsWith("-----BEGIN CERTIFICATE-"));
+      if (roots.size() < blocks.count()) {
         throw new CertificateException("a certificate is incomplete");
       }
       var factory = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
