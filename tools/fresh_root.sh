@@ -6,8 +6,8 @@
 #   fresh_root.sh [--as-root] [--keep] [--release] [SUITE]
 #
 # The commands run as an ordinary user with sudo, unless --as-root is given. --keep leaves the root for inspection. SUITE is
-# bookworm (the default) or trixie. --release runs `make release` in a Git clone instead. The exit status is 77 if this
-# machine cannot create a root.
+# bookworm (the default) or trixie. --release runs `make release` in a Git clone instead, with the JDK in JAVA_HOME. The
+# exit status is 77 if this machine cannot create a root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH=$PATH:/usr/sbin
