@@ -153,6 +153,8 @@ def held_until(event):
 class FaultProxy(http.server.ThreadingHTTPServer):
     """faults[METHOD] lists the faults for the next requests. `default` handles all others."""
 
+    request_queue_size = 1024  # with the default of 5, a burst of connections is delayed by seconds, which is a fault of its own
+
     def __init__(self, agent):
         super().__init__(("127.0.0.1", free_port()), Exchange)
         self.agent = agent
