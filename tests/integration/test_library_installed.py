@@ -194,7 +194,7 @@ def test_the_document_says_how_to_link(tree):
 
 @pytest.mark.parametrize("compiler", ["g++", "clang++"])
 def test_the_cplusplus_example_runs(tree, redis, leads, tmp_path, compiler):
-    program = tree.build([compiler, "-std=c++23", "-Wpedantic", "-Wconversion"], ROOT / "examples/c++/leader.cpp", tmp_path / "program",
+    program = tree.build([compiler, "-std=c++2b", "-Wpedantic", "-Wconversion"], ROOT / "examples/c++/leader.cpp", tmp_path / "program",
                          *tree.flags("--cflags", "--libs"))
     env = {"LD_LIBRARY_PATH": str(tree.libraries)}
     leads(program, "a", redis.url, **env)
