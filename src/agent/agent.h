@@ -12,6 +12,7 @@
 
 struct agent;
 struct closing;
+struct kept_runs;
 
 /* Hooks for test programs. No setting can enable them. */
 struct agent_test_hooks {
@@ -34,7 +35,8 @@ struct agent_options {
     bool is_monitor; /* For `election-agent monitor`, which opens the store read-only. */
     /* Optional. If set, the agent handles no signals. Must outlive the agent. */
     const struct private_port *private_port;
-    struct closing *closing; /* Required with `private_port`. Must outlive the agent. */
+    struct closing *closing;     /* Required with `private_port`. Must outlive the agent. */
+    struct kept_runs *kept_runs; /* Likewise. */
 };
 
 /*

@@ -10,6 +10,7 @@
 
 #include "agent/internal.h"
 #include "api/call/closing.h"
+#include "api/service/keeper.h"
 #include "base/flight.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -59,7 +60,9 @@ static void watch_command(void *arg)
     for (unsigned i = 0; i < agent->n_workers; i++) { /* The next command's agent needs the port. */
         worker_close_admin(&agent->workers[i]);
     }
-    while (!closing_try_end(watcher->closing, clock_mono(&clock_system))) {
+    /* A busy process may have no connection, and would then seem to have exited. */
+    while (api_keeps_runs(agent->api, clock_mono(&clock_system)) ||
+           !closing_try_end(watcher->closing, clock_mono(&clock_system))) {
         (void)poll(NULL, 0, CLOSING_POLL_MS);
     }
     (void)alarm(watcher->kill_after_s);
@@ -191,7 +194,8 @@ static _Noreturn void detach(struct exec_supervisor *supervisor)
         }
         close_inherited(supervisor);
         supervisor->leases = closing_leases_new();
-        if (supervisor->leases != NULL) {
+        supervisor->options.kept_runs = kept_runs_new();
+        if (supervisor->leases != NULL && supervisor->options.kept_runs != NULL) {
             run_supervisor(supervisor);
         }
     }

@@ -51,6 +51,8 @@ extern const struct http_handler api_admin_handler;
  * streams of leaders stay open. Thread-safe.
  */
 void api_set_draining(struct api *api);
+/* Returns whether a job's run still needs this private agent (service/keeper.h). Any thread can call it. */
+bool api_keeps_runs(struct api *api, struct mono now);
 
 /*
  * Calls `done` once the worker has made its last renewals for leaders that are still stopping. Call it on the

@@ -68,12 +68,16 @@ def history(agent):
     return [(event["action"], int(event["token"])) for event in agent.json("GET", "/elections/default/report")[1]["events"]]
 
 
-def test_a_thread_renews_under_exec_without_the_preloaded_modules(start, tmp_path):
+def test_a_thread_renews_without_the_preloaded_modules(start, tmp_path):
     (tmp_path / "preload.cjs").write_text("require('node:assert').ok(require('node:worker_threads').isMainThread)")
     node, *rest = sdk.program("typescript", SOURCE)
-    command = [BUILD / "election-agent", "exec", "--store=memory", "--", node, "--require=./preload.cjs", *rest]
-    program = start("local://", command, env={"NODE_OPTIONS": "--require=./preload.cjs"})
+    program = start(command=[node, "--require=./preload.cjs", *rest], env={"NODE_OPTIONS": "--require=./preload.cjs"})
     assert finish(program, "renewal") == healthy()
+
+
+def test_a_private_agent_renews_instead_of_a_thread(start):
+    program = start("local://", [BUILD / "election-agent", "exec", "--store=memory", "--", *sdk.program("typescript", SOURCE)])
+    assert finish(program, "renewal") == {**healthy(), "threads": 0}
 
 
 @pytest.mark.thorough
@@ -127,16 +131,12 @@ def test_a_tls_option_that_a_thread_cannot_use_is_reported_once(bare_rig, start,
 
 
 @pytest.mark.thorough
-def test_renewals_end_at_the_timeout_or_else_after_continuous_blocking(bare_rig, start, tmp_path):
-    module = sdk.library("typescript") / "node_modules/election-agent-client/dist/renewal-thread.js"
-    (tmp_path / "limit.cjs").write_text(f"require({json.dumps(str(module))}).limits.maxBlockedMs = 1000")
-    short_limit = {"NODE_OPTIONS": "--require=./limit.cjs"}
-    programs = [start(kind="a", timeoutMs=1000), start(kind="b", env=short_limit), start(kind="c", env=short_limit, timeoutMs=600000)]
+def test_renewals_end_at_the_timeout(bare_rig, start):
+    programs = [start(kind="a", timeoutMs=1000), start(kind="b")]
     for program in programs:
         program.write_line("term")
-    for kind, program in zip("ab", programs):
-        program.wait_for(lambda: bare_rig.agent.json("GET", f"/election/{kind}/report")[0] == 404, "the lease to expire", 60)
-    assert [finish(program)["valid"] for program in programs] == [False, False, True]
+    programs[0].wait_for(lambda: bare_rig.agent.json("GET", "/election/a/report")[0] == 404, "the lease to expire", 60)
+    assert [finish(program)["valid"] for program in programs] == [False, True]
 
 
 @pytest.mark.thorough

@@ -105,7 +105,7 @@ func (j *job) read() (d decision, err error) {
 
 func (j *job) campaignAndAct(ctx context.Context, mayRun bool) (millis, error) {
 	defer j.giveUp(j.owner.closed)
-	err := j.acquire(ctx, j.owner.closed)
+	err := j.acquire(ctx, j.owner.closed, j.timeout)
 	if j.isHeld() {
 		return j.act(j.lease, mayRun)
 	}

@@ -25,12 +25,17 @@ func (s *jobSession) isHeld() bool { return s.leadership != nil && s.lease.Remai
 
 // acquire campaigns once. ctx cancels the lease, and stop cancels the requests. The caller must call
 // giveUp afterward, whatever the result.
-func (s *jobSession) acquire(ctx, stop context.Context) error {
+func (s *jobSession) acquire(ctx, stop context.Context, timeout time.Duration) error {
 	token, err := s.campaignOnce(stop)
 	if token == 0 {
 		return err
 	}
-	return s.hold(ctx, stop, token)
+	if s.client.isPrivate() {
+		s.runFile = newRunFile(s.opts.Clock, timeout)
+	}
+	err = s.hold(ctx, stop, token)
+	s.lease.runFile.Store(s.runFile)
+	return err
 }
 
 func (s *jobSession) hold(ctx, stop context.Context, token int64) (err error) {
@@ -101,8 +106,13 @@ func (s *jobSession) campaignAgain() error {
 }
 
 func (s *jobSession) giveUp(stop context.Context) {
-	if last := s.lastLease(); last != nil {
-		s.endLease()
+	last := s.lastLease()
+	s.endLease()
+	if s.runFile != nil {
+		_ = s.runFile.file.Close()
+		s.runFile = nil
+	}
+	if last != nil {
 		s.previous, s.name = nil, last.leader
 		s.resign(stop, last.token, func() {})
 		s.name = "" // the next lease gets a new one

@@ -111,7 +111,7 @@ export class Job {
 
   async #campaign(mayRun: boolean): Promise<number | undefined> {
     try {
-      const lease = await this.session.acquire()
+      const lease = await this.session.acquire(this.task.timeoutMs)
       if (lease) return await context.run(lease, () => this.#hold(lease, mayRun))
       if (this.#hadRecord || this.session.lease) return undefined
       if ((this.#unregistered ??= startStopwatch())() < this.config.termMs) return undefined

@@ -10,6 +10,7 @@ struct api_worker;
 struct auth;
 struct change_log;
 struct closing;
+struct kept_runs;
 struct kube;
 struct kube_cache;
 
@@ -34,6 +35,7 @@ struct api_options {
     struct metrics *metrics;       /* Must have `n_workers` workers, and outlive the API. */
     struct change_log *change_log; /* Optional. Logs leader changes, and must outlive the API. */
     struct closing *closing;       /* NULL unless the agent is private. Must outlive the API. */
+    struct kept_runs *kept_runs;   /* Likewise. */
     struct loop **loops; /* The workers' loops, in the same order as the store's. The array is copied. */
     unsigned n_workers;
     int64_t min_term_ms;          /* The lease.min_term setting. */

@@ -7,6 +7,7 @@
 #include "api/service/control.h"
 #include "api/service/election.h"
 #include "api/service/handlers.h"
+#include "api/service/keeper.h"
 #include "base/hlc.h"
 
 static struct str failure_text(const struct election_request *request)
@@ -123,6 +124,7 @@ void attributes_set_checkpoint(struct api_call *call)
     request->candidate = str_of(in->leader);
     request->token = in->token;
     request->checkpoint = str_of(in->value);
+    keeper_note_checkpoint(call->worker, request);
     submit(request);
 }
 

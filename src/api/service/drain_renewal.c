@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "core/lease.h"
+#include "scheduler/scheduler.h"
 
 struct drain_renewal {
     struct list link; /* In api_worker.drain_renewals. */
@@ -74,7 +75,8 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     store_submit(worker->store, worker->index, request);
 }
 
-void drain_renewal_begin(struct api_worker *worker, const struct election_request *renewal, struct mono end)
+/* Repeats the successful `renewal` until the lease has ended, or lasts until `end`. */
+static void begin(struct api_worker *worker, const struct election_request *renewal, struct mono end)
 {
     struct drain_renewal *added = mem_alloc(sizeof *added);
     *added = (struct drain_renewal){
@@ -94,6 +96,29 @@ void drain_renewal_begin(struct api_worker *worker, const struct election_reques
     };
     list_insert(&worker->drain_renewals, &added->link);
     schedule(added);
+}
+
+int32_t drain_renewal_prepare(const struct api_worker *worker, struct election_request *renewal,
+                              struct mono now)
+{
+    const struct api *api = worker->api;
+    int64_t term_ms = scheduler_drain_term_ms(api->scheduler, renewal, now);
+    int32_t drain_ms = (int32_t)(term_ms < api->options.max_term_ms ? term_ms : api->options.max_term_ms);
+    if (drain_ms > 0 && (drain_ms <= renewal->term_ms || !store_remembers_terms(api->options.store))) {
+        renewal->on_behalf = drain_ms > renewal->term_ms;
+        renewal->may_share_write = false;
+        renewal->term_ms = drain_ms;
+    }
+    return drain_ms;
+}
+
+void drain_renewal_extended(struct api_worker *worker, struct election_request *renewal, int32_t drain_ms)
+{
+    if (renewal->term_ms < drain_ms) {
+        begin(worker, renewal, mono_add_ms(renewal->start, drain_ms));
+        renewal->term_ms = drain_ms; /* A private agent stays for the whole drain. */
+    }
+    scheduler_drain_began(worker->api->scheduler, renewal, loop_now(worker->loop));
 }
 
 void drain_renewal_finish_all(struct api_worker *worker)

@@ -6,8 +6,13 @@
 
 #include "api/call/worker.h"
 
-/* Repeats the successful `renewal` until the lease has ended, or lasts until `end`. */
-void drain_renewal_begin(struct api_worker *worker, const struct election_request *renewal, struct mono end);
+/*
+ * Turns a renewal that a drain rejects into the one that extends the lease for that drain. Returns how long the lease
+ * must last, or 0 if nothing is to be submitted. If the renewal succeeds, call drain_renewal_extended().
+ */
+int32_t drain_renewal_prepare(const struct api_worker *worker, struct election_request *renewal,
+                              struct mono now);
+void drain_renewal_extended(struct api_worker *worker, struct election_request *renewal, int32_t drain_ms);
 
 /* At shutdown, extends each lease to the end of its drain in one step. */
 void drain_renewal_finish_all(struct api_worker *worker);

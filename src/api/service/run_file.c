@@ -1,0 +1,74 @@
+#include "api/service/run_file.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/str.h"
+
+#define HEADER_BYTES 8
+
+static enum err failure(void)
+{
+    return errno == ENOENT || errno == ESRCH   ? EA_NOT_FOUND
+           : errno == EACCES || errno == EPERM ? EA_DENIED
+                                               : EA_IO;
+}
+
+static enum err open_file(const char *reference, int *fd)
+{
+    struct str rest = str_of(reference), pid, descriptor;
+    size_t n = rest.n;
+    uint64_t number;
+    if (!str_split(&rest, ':', &pid) || !str_to_u64(pid, &number) || !str_split(&rest, ':', &descriptor) ||
+        !str_to_u64(descriptor, &number)) {
+        return EA_NOT_FOUND;
+    }
+    char path[RUN_FILE_REFERENCE_BYTES + 16];
+    (void)snprintf(path, sizeof path, "/proc/%.*s/fd/%.*s", STR_ARG(pid), STR_ARG(descriptor));
+    /* The number may now belong to a pipe or a device, on which open() has effects. O_PATH has none. */
+    int handle = open(path, O_PATH | O_CLOEXEC);
+    if (handle < 0) {
+        return failure();
+    }
+    struct stat status;
+    enum err err = EA_NOT_FOUND;
+    if (fstat(handle, &status) == 0 && S_ISREG(status.st_mode) && status.st_nlink == 0 &&
+        (size_t)status.st_size == HEADER_BYTES + n) {
+        (void)snprintf(path, sizeof path, "/proc/self/fd/%d", handle);
+        *fd = open(path, O_RDWR | O_CLOEXEC);
+        err = *fd >= 0 ? EA_OK : failure();
+    }
+    (void)close(handle);
+    char text[RUN_FILE_REFERENCE_BYTES];
+    if (err == EA_OK &&
+        (pread(*fd, text, sizeof text, HEADER_BYTES) != (ssize_t)n || memcmp(text, reference, n) != 0)) {
+        (void)close(*fd);
+        err = EA_NOT_FOUND;
+    }
+    return err;
+}
+
+enum err run_file_check(const char *reference)
+{
+    int fd = -1;
+    enum err err = open_file(reference, &fd);
+    if (err == EA_OK) {
+        (void)close(fd);
+    }
+    return err;
+}
+
+void run_file_set_validity(const char *reference, int64_t validity_ms)
+{
+    int fd = -1;
+    if (open_file(reference, &fd) == EA_OK) {
+        uint64_t value = htobe64((uint64_t)validity_ms);
+        (void)!pwrite(fd, &value, sizeof value, 0);
+        (void)close(fd);
+    }
+}
