@@ -10,7 +10,7 @@
 
 #include "agent/internal.h"
 #include "api/call/closing.h"
-#include "api/service/keeper.h"
+#include "api/service/kept_runs.h"
 #include "base/flight.h"
 #include "base/log.h"
 #include "base/mem.h"

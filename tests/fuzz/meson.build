@@ -24,6 +24,7 @@ fuzz_targets = [
   ['database', [store_embedded_dep, core_dep, base_dep]],
   ['redis_reply', [store_redis_dep, core_dep, base_dep]],
   ['redis_url', [store_redis_dep, core_dep, base_dep]],
+  ['run_file', [api_dep]],
   ['sample', [electctl_dep]],
   ['shard_group', [core_dep]],
 ]

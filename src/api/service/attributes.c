@@ -100,6 +100,9 @@ static void submit(struct election_request *request)
         (request->op == OP_DELETE_CHECKPOINT && check_deletion(request, &error) != EA_OK)) {
         call_fail(call, error.code, str_of(error.text));
     } else if (!by_leader || !control_reject_if_inactive(call)) {
+        if (request->op == OP_SET_CHECKPOINT) {
+            keeper_note_checkpoint(call->worker, request);
+        }
         admission_submit(call->worker, ADMISSION_UNARY, call, request);
     }
 }
@@ -124,7 +127,6 @@ void attributes_set_checkpoint(struct api_call *call)
     request->candidate = str_of(in->leader);
     request->token = in->token;
     request->checkpoint = str_of(in->value);
-    keeper_note_checkpoint(call->worker, request);
     submit(request);
 }
 

@@ -1,57 +1,28 @@
 #include "api/service/keeper.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/mman.h>
 
 #include "api/call/closing.h"
 #include "api/call/readiness.h"
 #include "api/service/drain_renewal.h"
-#include "api/service/run_file.h"
+#include "api/service/kept_runs.h"
 #include "base/log.h"
-#include "base/map.h"
 #include "base/mem.h"
 #include "core/lease.h"
-#include "core/names.h"
-#include "jobs/record.h"
 #include "scheduler/scheduler.h"
 
-#define RUNS_MAX     4096
-#define SUFFIX_BYTES 13 /* A dot and 12 digits, as in the libraries' names. */
-
-/* Holds no pointers. After a crash in the middle of an update, a renewal fails and a campaign repairs it. */
-struct kept_run {
-    atomic_bool is_used;
-    char file[RUN_FILE_REFERENCE_BYTES];
-    char kind[KIND_BYTES_MAX + 1];
-    char election[NAME_BYTES_MAX + 1];
-    char leader[NAME_BYTES_MAX + 1];
-    char candidate[NAME_BYTES_MAX + 1]; /* For the leases after the first. No other process has this name. */
-    uint64_t token;
-    uint64_t checked_token; /* The last lease of `candidate` under which the attempt was the current one. */
-    int32_t term_ms;
-    int32_t priority;
-    int64_t timeout_ms;
-    struct mono first_seen; /* After the creation of the file. */
-    struct mono renewed;
-    struct mono keep_until; /* 0 before the attempt, and once it has been replaced. */
-    struct wall period;
-    struct wall started;
-    struct wall previous_started; /* Of the attempt before, to which a store that loses data can return. */
-};
-
-struct kept_runs {
-    size_t n; /* No later entry has ever been used. */
-    struct kept_run entries[RUNS_MAX];
-};
+/* The longest time between two checks of a file. With a long term, ended runs would otherwise fill the table. */
+#define CHECK_MAX_MS 1000
 
 struct keeper {
+    uv_mutex_t lock; /* Protects the other fields. */
     struct kept_runs *runs;
-    uv_mutex_t lock; /* Protects `runs` and `tasks`. */
     struct list tasks;
-    atomic_bool has_warned;
+    /* The last lease whose run could not be added, and the cause. */
+    uint64_t unprotected_token;
+    const char *unprotected_why;
+    bool has_warned;
 };
 
 /* The timer and the store request for one run, on one worker. Only this task frees the run's entry. */
@@ -65,29 +36,18 @@ struct keeper_task {
     struct election_request request;
     struct arena arena;
     int32_t drain_ms;
-    bool is_drained; /* A drain has rejected a renewal since the last successful one. */
 };
 
-static void copy_text(char *to, size_t size, struct str text)
+static void log_run(const struct kept_run *run, const char *message)
 {
-    (void)snprintf(to, size, "%.*s", STR_ARG(text));
+    log_warning("exec", message, LOG_TEXT("kind", run->kind), LOG_TEXT("election", run->election),
+                LOG_UINT("pid", run_file_pid(run->file)));
 }
 
-static bool has_first_lease(const struct kept_run *run)
+/* Also follows the library's own renewal, whose response a busy process can read too late. Needs the lock. */
+static void publish_deadline(const struct kept_run *run)
 {
-    return strcmp(run->leader, run->candidate) != 0;
-}
-
-/* The caller holds the lock. If this ignores a newer lease, the next campaign finds it. */
-static void set_lease(struct kept_run *run, const struct election_request *request)
-{
-    if (!mono_before(request->start, run->renewed)) {
-        copy_text(run->leader, sizeof run->leader, request->candidate);
-        run->token = request->lease.token;
-        run->renewed = request->start;
-    }
-    /* Also after the library's own renewal, whose response a busy process can read too late. */
-    if (has_first_lease(run)) {
+    if (kept_run_has_first_lease(run)) {
         struct mono deadline = lease_valid_until(run->renewed, run->term_ms);
         run_file_set_validity(run->file, lease_left_ms(deadline, run->first_seen));
     }
@@ -97,7 +57,8 @@ static void set_lease(struct kept_run *run, const struct election_request *reque
 
 static void wait_until(struct keeper_task *task, struct mono at)
 {
-    loop_timer_start(task->worker->loop, &task->timer, at);
+    struct loop *loop = task->worker->loop;
+    loop_timer_start(loop, &task->timer, mono_min(at, mono_add_ms(loop_now(loop), CHECK_MAX_MS)));
 }
 
 static void wait_to_retry(struct keeper_task *task)
@@ -140,15 +101,11 @@ static bool is_allowed(const struct keeper_task *task, const struct election_req
                        scheduler_allow(task->worker->api->scheduler, request, request->start));
 }
 
-/* The libraries' rule for a run that must no longer hold a lease. */
-static bool is_replaced(const struct kept_run *run, const struct job_record *record)
+static void stop_keeping(struct keeper_task *task)
 {
-    const struct job_attempt *last = &record->attempt;
-    if (record->success.invoked.us >= run->period.us || last->period.us > run->period.us) {
-        return true;
-    }
-    return last->period.us == run->period.us && last->started.us != run->started.us &&
-           last->started.us != run->previous_started.us;
+    uv_mutex_lock(&task->keeper->lock);
+    task->entry->keep_until = (struct mono){0};
+    uv_mutex_unlock(&task->keeper->lock);
 }
 
 static void on_resigned(struct election_request *request)
@@ -160,33 +117,45 @@ static void on_record(struct election_request *request)
 {
     struct keeper_task *task = request->user;
     struct job_record record;
-    bool must_stop = request->err == EA_OK && (!job_record_parse(request->info.checkpoint, &record) ||
-                                               is_replaced(&task->run, &record));
-    uv_mutex_lock(&task->keeper->lock);
-    if (must_stop) {
-        task->entry->keep_until = (struct mono){0};
-    } else if (request->err == EA_OK || request->err == EA_NOT_FOUND) {
-        task->entry->checked_token = task->run.token;
-    }
-    uv_mutex_unlock(&task->keeper->lock);
-    if (must_stop) {
+    if (request->err == EA_OK &&
+        (!job_record_parse(request->info.checkpoint, &record) || kept_run_is_replaced(&task->run, &record))) {
+        stop_keeping(task);
         submit(task, prepare(task, OP_RESIGN, on_resigned));
-    } else {
-        wait_to_retry(task);
+        return;
     }
+    if (request->err == EA_OK || request->err == EA_NOT_FOUND) {
+        uv_mutex_lock(&task->keeper->lock);
+        task->entry->checked_token = task->run.token;
+        uv_mutex_unlock(&task->keeper->lock);
+    }
+    wait_to_retry(task);
 }
 
+/* Continues after a successful renewal or campaign. */
 static void hold(struct keeper_task *task, const struct election_request *request)
 {
     struct api_worker *worker = task->worker;
-    task->is_drained = false;
+    struct kept_run *entry = task->entry;
     closing_note_lease(worker->api->options.closing, request, CLOSING_BY_SUCCESSOR, loop_now(worker->loop));
     store_subscribe(worker->store, STORE_MESSAGES); /* They announce drains. */
+
     uv_mutex_lock(&task->keeper->lock);
-    set_lease(task->entry, request);
-    task->run = *task->entry;
+    kept_run_set_lease(entry, request);
+    publish_deadline(entry);
+    bool reports =
+        !entry->is_reported && !mono_before(request->start, mono_add_ms(entry->last_request, entry->term_ms));
+    entry->is_reported = entry->is_reported || reports;
+    task->run = *entry;
     uv_mutex_unlock(&task->keeper->lock);
-    if (has_first_lease(&task->run) || task->run.token == task->run.checked_token) {
+
+    /* After an outage, the keeper can be first although the library is not late. */
+    if (!mono_before(request->start, kept_run_late_at(&task->run, task->run.last_request))) {
+        atomic_fetch_add_explicit(&worker->api->stalled_renewals, 1, memory_order_relaxed);
+    }
+    if (reports) {
+        log_run(&task->run, "job's process is stalled; no other replica starts the job while its run exists");
+    }
+    if (kept_run_has_first_lease(&task->run) || task->run.token == task->run.checked_token) {
         wait_to_retry(task);
     } else { /* Another process may have started the job between the two leases. */
         submit(task, prepare(task, OP_GET_CHECKPOINT, on_record));
@@ -202,24 +171,33 @@ static void on_campaigned(struct election_request *request)
     }
 }
 
+static void on_lease_ended(struct keeper_task *task)
+{
+    uv_mutex_lock(&task->keeper->lock);
+    run_file_set_validity(task->run.file, 0);
+    bool is_drained = task->entry->drain != KEPT_RUN_NO_DRAIN;
+    if (is_drained) {
+        task->entry->drain = KEPT_RUN_DRAINED;
+    }
+    uv_mutex_unlock(&task->keeper->lock);
+    struct election_request *campaign = prepare(task, OP_CAMPAIGN, on_campaigned);
+    if (!is_drained && !closing_has_begun(task->worker->api->options.closing) &&
+        run_file_check(task->run.file) == EA_OK && is_allowed(task, campaign)) {
+        submit(task, campaign);
+    } else {
+        wait_to_retry(task);
+    }
+}
+
 static void on_renewed(struct election_request *request)
 {
-    struct keeper_task *task = request->user;
     if (request->err == EA_OK) {
-        hold(task, request);
-        return;
+        hold(request->user, request);
+    } else if (request->err == EA_HELD || request->err == EA_NOT_FOUND) {
+        on_lease_ended(request->user);
+    } else {
+        wait_to_retry(request->user);
     }
-    if (request->err == EA_HELD || request->err == EA_NOT_FOUND) {
-        run_file_set_validity(task->run.file, 0);
-        struct election_request *campaign = prepare(task, OP_CAMPAIGN, on_campaigned);
-        /* After a drain has timed out, the operator wants another replica to run the job. */
-        if (!task->is_drained && !closing_has_begun(task->worker->api->options.closing) &&
-            run_file_check(task->run.file) == EA_OK && is_allowed(task, campaign)) {
-            submit(task, campaign);
-            return;
-        }
-    }
-    wait_to_retry(task);
 }
 
 static void on_extended_for_drain(struct election_request *request)
@@ -233,22 +211,41 @@ static void on_extended_for_drain(struct election_request *request)
     wait_to_retry(task);
 }
 
-/* A drain rejects this renewal as it would the library's, so that its timeout also ends a run that hangs. */
+/* A drain rejects the keeper's renewal as it would the library's, so that its timeout also ends a stalled run. */
+static void drain(struct keeper_task *task, struct election_request *renewal)
+{
+    uv_mutex_lock(&task->keeper->lock);
+    task->entry->drain = KEPT_RUN_DRAINING;
+    run_file_set_validity(task->run.file, 0);
+    uv_mutex_unlock(&task->keeper->lock);
+    task->drain_ms = drain_renewal_prepare(task->worker, renewal, renewal->start);
+    if (task->drain_ms > 0) {
+        renewal->done = on_extended_for_drain;
+        submit(task, renewal);
+    } else {
+        wait_to_retry(task);
+    }
+}
+
 static void renew(struct keeper_task *task)
 {
     struct election_request *request = prepare(task, OP_RENEW, on_renewed);
-    if (is_allowed(task, request)) {
-        submit(task, request);
-        return;
-    }
-    run_file_set_validity(task->run.file, 0);
-    task->is_drained = true;
-    task->drain_ms = drain_renewal_prepare(task->worker, request, request->start);
-    if (task->drain_ms > 0) {
-        request->done = on_extended_for_drain;
-        submit(task, request);
+    if (!is_allowed(task, request)) {
+        drain(task, request);
+    } else if (mono_before(request->start, task->run.awaited_until)) {
+        wait_to_retry(task); /* The store is slow, and a second renewal would only add to its load. */
     } else {
-        wait_to_retry(task);
+        submit(task, request);
+    }
+}
+
+/* A library that is not late reports the timeout itself. */
+static void report_timeout(struct keeper_task *task, struct mono now)
+{
+    const struct kept_run *run = &task->run;
+    if (run->keep_until.us != 0 && !mono_before(now, kept_run_late_at(run, run->last_request))) {
+        log_run(run, "stalled job has exceeded its timeout; a retry may overlap with it");
+        stop_keeping(task);
     }
 }
 
@@ -264,24 +261,26 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct keeper_task *task = CONTAINER_OF(timer, struct keeper_task, timer);
     struct keeper *keeper = task->keeper;
+    struct mono now = loop_now(loop);
     enum err err = run_file_check(task->entry->file);
     uv_mutex_lock(&keeper->lock);
-    task->run = *task->entry;
-    bool has_ended = err == EA_NOT_FOUND || err == EA_DENIED;
-    if (has_ended) {
+    if (err == EA_NOT_FOUND || err == EA_DENIED) {
         task->entry->is_used = false;
         task_free(task);
-    }
-    uv_mutex_unlock(&keeper->lock);
-    if (has_ended) {
+        uv_mutex_unlock(&keeper->lock);
         return;
     }
-    /* The libraries renew after at most a third of the term. */
-    struct mono late = mono_add_ms(task->run.renewed, task->run.term_ms * INT64_C(2) / 5);
-    if (mono_before(loop_now(loop), late)) {
-        task->is_drained = false; /* The library has a lease again. */
+    task->run = *task->entry;
+    uv_mutex_unlock(&keeper->lock);
+
+    const struct kept_run *run = &task->run;
+    struct mono late = kept_run_late_at(run, run->renewed);
+    if (mono_before(now, late)) {
         wait_until(task, late);
-    } else if (err == EA_OK && mono_before(loop_now(loop), task->run.keep_until) &&
+    } else if (!mono_before(now, run->keep_until)) {
+        report_timeout(task, now);
+        wait_to_retry(task);
+    } else if (err == EA_OK && run->drain != KEPT_RUN_DRAINED &&
                readiness_state(task->worker->api) == READINESS_ACTIVE) {
         renew(task);
     } else {
@@ -289,7 +288,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* The caller holds the lock. */
+/* Needs the lock. */
 static void task_start(struct keeper *keeper, struct api_worker *worker, struct kept_run *entry)
 {
     struct keeper_task *task = mem_zalloc(sizeof *task);
@@ -299,82 +298,81 @@ static void task_start(struct keeper *keeper, struct api_worker *worker, struct 
     task->timer.fire = on_timer;
     arena_init(&task->arena, NULL, 0);
     list_insert(&keeper->tasks, &task->link);
-    wait_until(task, loop_now(worker->loop));
+    wait_until(task, kept_run_late_at(entry, entry->renewed));
 }
 
 /* --- The clients' requests --- */
 
-static bool is_for(const struct kept_run *run, const struct election_request *request)
+bool keeper_note_request(struct api_worker *worker, struct election_request *request, struct str file)
 {
-    return run->is_used && str_eq(str_of(run->election), request->election) &&
-           str_eq(str_of(run->kind), request->kind);
-}
-
-/* The caller holds the lock. */
-static struct kept_run *find(struct kept_runs *runs, const struct election_request *request, struct str file)
-{
-    for (struct kept_run *run = runs->entries; run < runs->entries + runs->n; run++) {
-        if (is_for(run, request) && str_eq(str_of(run->file), file)) {
-            return run;
+    struct keeper *keeper = worker->api->keeper;
+    if (keeper == NULL || file.n == 0) {
+        return false;
+    }
+    uv_mutex_lock(&keeper->lock);
+    struct kept_run *run = kept_runs_find(keeper->runs, request, file);
+    if (run != NULL) {
+        run->last_request = loop_now(worker->loop);
+        if (request->op == OP_CAMPAIGN) {
+            request->candidate = arena_str(request->arena, str_of(run->candidate));
+        } else { /* As long as the library waits for the response. */
+            run->awaited_until = mono_add_ms(run->last_request, run->term_ms / 3);
+        }
+        if (run->is_reported) {
+            run->is_reported = false;
+            log_run(run, "job's process is no longer stalled");
         }
     }
-    return NULL;
+    uv_mutex_unlock(&keeper->lock);
+    return run != NULL && request->op == OP_CAMPAIGN;
 }
 
-/* Returns why the run cannot be kept, or NULL. The caller holds the lock. */
-static const char *add(struct api_worker *worker, const struct election_request *request, struct str file,
+/* Returns why the run cannot be kept, or NULL. Needs the lock. */
+static const char *add(struct api_worker *worker, const struct election_request *renewal, struct str file,
                        int64_t timeout_ms)
 {
-    struct kept_runs *runs = worker->api->keeper->runs;
-    struct kept_run *run = runs->entries;
-    while (run < runs->entries + runs->n && run->is_used) {
-        run++;
+    char reference[RUN_FILE_REFERENCE_BYTES];
+    (void)snprintf(reference, sizeof reference, "%.*s", STR_ARG(file));
+    enum err err = run_file_check(reference);
+    if (err == EA_DENIED) {
+        return "the process has another user than the agent, or is not dumpable";
     }
-    if (run == runs->entries + RUNS_MAX) {
-        return "too many runs";
+    if (err == EA_NOT_FOUND) {
+        return "the process is not in the agent's /proc; it may have another PID namespace";
     }
-    *run = (struct kept_run){.term_ms = request->term_ms,
-                             .priority = request->priority,
-                             .timeout_ms = timeout_ms,
-                             .first_seen = request->start};
-    copy_text(run->file, sizeof run->file, file);
-    enum err err = run_file_check(run->file);
-    if (err != EA_OK) {
-        /* A late request can refer to a run that has ended. */
-        return err == EA_DENIED ? "its process has another user than the agent, or is not dumpable" : NULL;
+    struct kept_run *run = kept_runs_add(worker->api->keeper->runs, renewal, reference, timeout_ms);
+    if (run == NULL) {
+        return "too many concurrent runs";
     }
-    copy_text(run->kind, sizeof run->kind, request->kind);
-    copy_text(run->election, sizeof run->election, request->election);
-    set_lease(run, request);
-    job_text_set(run->candidate, sizeof run->candidate - SUFFIX_BYTES, run->leader);
-    (void)snprintf(run->candidate + strlen(run->candidate), SUFFIX_BYTES + 1, ".%012" PRIx64,
-                   str_hash(file, 0) >> 16);
-    runs->n += run == runs->entries + runs->n;
-    run->is_used = true;
+    publish_deadline(run);
     task_start(worker->api->keeper, worker, run);
     return NULL;
 }
 
-void keeper_note_lease(struct api_worker *worker, const struct election_request *request, struct str file,
-                       int64_t timeout_ms)
+void keeper_note_result(struct api_worker *worker, const struct election_request *request, struct str file,
+                        int64_t timeout_ms)
 {
     struct keeper *keeper = worker->api->keeper;
     if (keeper == NULL || file.n == 0) {
         return;
     }
-    const char *problem = NULL;
+    bool leads = request->err == EA_OK && (request->op == OP_RENEW || request->elected);
     uv_mutex_lock(&keeper->lock);
-    struct kept_run *run = find(keeper->runs, request, file);
+    struct kept_run *run = kept_runs_find(keeper->runs, request, file);
     if (run != NULL) {
-        set_lease(run, request);
-    } else if (request->op == OP_RENEW) {
-        problem = add(worker, request, file, timeout_ms);
+        run->awaited_until = (struct mono){0};
+        if (leads) {
+            kept_run_set_lease(run, request);
+            publish_deadline(run);
+        }
+    } else if (leads && request->op == OP_RENEW) {
+        const char *why = add(worker, request, file, timeout_ms);
+        if (why != NULL) {
+            keeper->unprotected_token = request->lease.token;
+            keeper->unprotected_why = why;
+        }
     }
     uv_mutex_unlock(&keeper->lock);
-    if (problem != NULL && !atomic_exchange(&keeper->has_warned, true)) {
-        log_warning("exec", "cannot watch a job's run; it is repeated if its process stalls for a term",
-                    LOG_STR("election", request->election), LOG_TEXT("why", problem));
-    }
 }
 
 void keeper_note_checkpoint(struct api_worker *worker, const struct election_request *request)
@@ -384,33 +382,16 @@ void keeper_note_checkpoint(struct api_worker *worker, const struct election_req
         return;
     }
     uv_mutex_lock(&keeper->lock);
-    for (struct kept_run *run = keeper->runs->entries; run < keeper->runs->entries + keeper->runs->n; run++) {
-        struct job_record record;
-        if (is_for(run, request) && run->started.us == 0 && run->token == request->token &&
-            str_eq(str_of(run->leader), request->candidate) &&
-            job_record_parse(request->checkpoint, &record) && record.attempt.result == JOB_RESULT_RUNNING) {
-            run->period = record.attempt.period;
-            run->started = record.attempt.started;
-            run->previous_started = record.last_failure.started;
-            run->keep_until = run->timeout_ms > 0 ? mono_add_ms(request->start, run->timeout_ms) : MONO_NEVER;
-        }
+    kept_runs_note_checkpoint(keeper->runs, request);
+    /* The warning waits for a write, because a delayed renewal can name the file of a run that has ended. */
+    if (keeper->unprotected_why != NULL && keeper->unprotected_token == request->token &&
+        !keeper->has_warned) {
+        keeper->has_warned = true;
+        log_warning("exec", "cannot watch a job's process; a run is repeated if it stalls for a term",
+                    LOG_STR("kind", request->kind), LOG_STR("election", request->election),
+                    LOG_TEXT("why", keeper->unprotected_why));
     }
     uv_mutex_unlock(&keeper->lock);
-}
-
-bool keeper_join_campaign(struct api_worker *worker, struct election_request *request, struct str file)
-{
-    struct keeper *keeper = worker->api->keeper;
-    if (keeper == NULL || file.n == 0) {
-        return false;
-    }
-    uv_mutex_lock(&keeper->lock);
-    const struct kept_run *run = find(keeper->runs, request, file);
-    if (run != NULL) {
-        request->candidate = arena_str(request->arena, str_of(run->candidate));
-    }
-    uv_mutex_unlock(&keeper->lock);
-    return run != NULL;
 }
 
 /* --- Lifecycle --- */
@@ -429,13 +410,6 @@ bool keeper_is_needed(struct keeper *keeper, struct mono now)
     return is_needed;
 }
 
-struct kept_runs *kept_runs_new(void)
-{
-    void *memory =
-        mmap(NULL, sizeof(struct kept_runs), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    return memory != MAP_FAILED ? memory : NULL;
-}
-
 struct keeper *keeper_new(struct api *api)
 {
     if (api->options.kept_runs == NULL) {
@@ -448,8 +422,10 @@ struct keeper *keeper_new(struct api *api)
         abort();
     }
     for (size_t i = 0; i < keeper->runs->n; i++) {
-        if (keeper->runs->entries[i].is_used) {
-            task_start(keeper, &api->workers[0], &keeper->runs->entries[i]);
+        struct kept_run *run = &keeper->runs->entries[i];
+        if (run->is_used) {
+            run->awaited_until = (struct mono){0};
+            task_start(keeper, &api->workers[0], run);
         }
     }
     return keeper;

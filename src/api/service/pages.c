@@ -54,6 +54,8 @@ void pages_metrics(struct exchange *ex, struct api_worker *worker)
         options->gather(options->user, &gauges);
     }
     gauges.numbers[METRICS_ID_standby] = readiness_state(worker->api) == READINESS_STANDBY;
+    gauges.numbers[METRICS_ID_stalled_renewals] =
+        atomic_load_explicit(&worker->api->stalled_renewals, memory_order_relaxed);
     for (unsigned i = 0; i < options->n_workers; i++) {
         gauges.numbers[METRICS_ID_denied] +=
             atomic_load_explicit(&worker->api->workers[i].denied, memory_order_relaxed);

@@ -3,6 +3,7 @@
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -19,17 +20,22 @@ static enum err failure(void)
                                                : EA_IO;
 }
 
+static bool take_number(struct str *rest, uint64_t *number)
+{
+    struct str digits;
+    return str_split(rest, ':', &digits) && str_to_u64(digits, number);
+}
+
 static enum err open_file(const char *reference, int *fd)
 {
-    struct str rest = str_of(reference), pid, descriptor;
+    struct str rest = str_of(reference);
     size_t n = rest.n;
-    uint64_t number;
-    if (!str_split(&rest, ':', &pid) || !str_to_u64(pid, &number) || !str_split(&rest, ':', &descriptor) ||
-        !str_to_u64(descriptor, &number)) {
+    uint64_t pid, descriptor;
+    if (!take_number(&rest, &pid) || !take_number(&rest, &descriptor)) {
         return EA_NOT_FOUND;
     }
-    char path[RUN_FILE_REFERENCE_BYTES + 16];
-    (void)snprintf(path, sizeof path, "/proc/%.*s/fd/%.*s", STR_ARG(pid), STR_ARG(descriptor));
+    char path[64];
+    (void)snprintf(path, sizeof path, "/proc/%" PRIu64 "/fd/%" PRIu64, pid, descriptor);
     /* The number may now belong to a pipe or a device, on which open() has effects. O_PATH has none. */
     int handle = open(path, O_PATH | O_CLOEXEC);
     if (handle < 0) {
@@ -61,6 +67,13 @@ enum err run_file_check(const char *reference)
         (void)close(fd);
     }
     return err;
+}
+
+uint64_t run_file_pid(const char *reference)
+{
+    struct str rest = str_of(reference);
+    uint64_t pid;
+    return take_number(&rest, &pid) ? pid : 0;
 }
 
 void run_file_set_validity(const char *reference, int64_t validity_ms)

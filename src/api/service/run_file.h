@@ -17,5 +17,8 @@
 /* Returns EA_NOT_FOUND if the run has ended, EA_DENIED if its process cannot be inspected, or EA_IO. */
 enum err run_file_check(const char *reference) EA_MUST_CHECK;
 
+/* Returns the process ID in the reference, or 0. */
+uint64_t run_file_pid(const char *reference);
+
 /* Tells the library how long the run's first lease lasts, counted from the creation of the file. */
 void run_file_set_validity(const char *reference, int64_t validity_ms);

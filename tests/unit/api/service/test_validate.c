@@ -65,7 +65,13 @@ static const struct refusal refusals[] = {
      "wait: must be between 0 and 3600000 milliseconds, got -1"},
     {HTTP_METHOD_POST, "/election/e", "{" VALID_CAMPAIGN ",\"wait\":3600001}", 400,
      "wait: must be between 0 and 3600000 milliseconds, got 3600001"},
+    {HTTP_METHOD_POST, "/election/e", "{" VALID_CAMPAIGN ",\"run_file\":\"" LONG_64 "\"}", 400,
+     "run_file: must be at most 63 bytes, got 64"},
     /* extend */
+    {HTTP_METHOD_PATCH, "/election/e", "{" VALID_LEADER ",\"run_file\":\"" LONG_64 "\"}", 400,
+     "run_file: must be at most 63 bytes, got 64"},
+    {HTTP_METHOD_PATCH, "/election/e", "{" VALID_LEADER ",\"run_timeout\":-1}", 400,
+     "run_timeout: must be between 0 and 9007199254740 milliseconds, got -1"},
     {HTTP_METHOD_PATCH, "/election/e", "{\"term\":1000}", 400, MISSING("leader")},
     {HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"a\"}", 400, TERM_RULE("0 or missing")},
     {HTTP_METHOD_PATCH, "/election/e", "{" VALID_LEADER ",\"token\":\"9007199254740992\"}", 400,

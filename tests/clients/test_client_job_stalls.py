@@ -1,0 +1,223 @@
+"""Under `exec`, a run keeps its job while its process is busy or stopped. tests/unit/api/service/test_keeper.c has the agent's rules."""
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import time
+
+import pytest
+
+from harness import sdk
+from harness.agent import BUILD, wait_for
+from harness.electctl import Electctl
+from harness.postgres import PgBouncer, Postgres
+from harness.redis import Server
+from job_scenario import completions, has_checked, has_result, lease, owed, with_asyncio
+from job_stalls import RECOVERED, STALLED, PrivateAgent
+from scenario import SHORT_TERM, TERM
+
+pytestmark = pytest.mark.timed
+thorough = pytest.mark.thorough
+in_python = pytest.mark.parametrize("language", ["python"])
+
+# The first worker that runs the job blocks its event loop until the file "go-on" exists.
+CLUSTER = """
+import cluster from 'node:cluster'
+import { execSync } from 'node:child_process'
+import { writeSync } from 'node:fs'
+import { Jobs } from 'election-agent-client'
+
+if (cluster.isPrimary) {
+  cluster.fork()
+  cluster.fork()
+} else {
+  const jobs = new Jobs({ termMs: Number(process.env.TERM_MS) })
+  jobs.add('report', process.env.SCHEDULE, (lease) => {
+    writeSync(1, `started in ${process.pid}\\n`)
+    execSync('until [ -e go-on ]; do sleep 0.1; done')
+    writeSync(1, `valid: ${lease.isValid()}\\n`)
+  })
+  jobs.supervise()
+}
+"""
+# Changing the user has the same effect on /proc, but only root can do that.
+NOT_DUMPABLE = """
+import ctypes, election_agent
+ctypes.CDLL(None).prctl(4, 0, 0, 0, 0)
+jobs = election_agent.Jobs()
+jobs.add("report", "@every 1s", lambda lease, at: print("ran", flush=True))
+jobs.run()
+"""
+
+
+def on_redis(rig, servers=1):
+    """Returns the URL of a store, which `rig.agent` also uses."""
+    started = [Server(rig.directory / f"redis-{i}").start() for i in range(servers)]
+    rig.servers += started
+    url = ",".join(server.url for server in started)
+    rig.agent = rig.new_agent(DRIVER=None, STORE=url).start()
+    return url
+
+
+@pytest.fixture
+def database(bare_rig):
+    with Postgres() as server:
+        bare_rig.agent = bare_rig.new_agent(DRIVER=None, STORE=server.start().url()).start()
+        yield server
+        bare_rig.agent.stop()
+
+
+def stopped_runner(rig, start, url, action="gate", term=TERM, **job):
+    """Returns a replica that is stopped during its run, its agent, and a second replica."""
+    slot, agent = owed(rig.agent), PrivateAgent(f"--store={url}")
+    runner, other = start("a", "unused", agent.prefix, term=term), start("b", "unused", PrivateAgent(f"--store={url}").prefix, term=term)
+    other.add("report", slot.schedule)
+    runner.add("report", slot.schedule, action, **job).supervise().expect("started")
+    runner.pause()
+    has_checked(other.supervise())
+    return runner, agent, other
+
+
+def succeeds_once(rig, runner, other):
+    runner.go_on()
+    runner.send("open")
+    has_result(rig.agent, "succeeded", 0, 1, "a")
+    assert len(completions([runner, other])) == 1 and not other.all("started")
+
+
+def keeps_its_first_lease(rig, start, url):
+    runner, agent, other = stopped_runner(rig, start, url)
+    first = lease(rig.agent)["token"]
+    agent.renews_for_a_term()
+    runner.wait_for(lambda: re.search(rf"{STALLED}.*report.*{runner.pid}", runner.output), "the warning")
+    assert lease(rig.agent)["token"] == first
+    runner.go_on()
+    runner.wait_for(lambda: RECOVERED in runner.output, "the library to renew again")
+    succeeds_once(rig, runner, other)
+    assert runner.output.count(STALLED) == 1 and "stepping down" not in runner.output and STALLED not in other.output
+
+
+@with_asyncio
+@pytest.mark.repetition(quick="python")
+def test_a_stopped_runner_keeps_its_job_and_is_not_canceled(bare_rig, start):
+    keeps_its_first_lease(bare_rig, start, on_redis(bare_rig))
+
+
+@thorough
+@in_python
+def test_a_stopped_runner_keeps_its_job_on_a_redis_quorum(bare_rig, start):
+    keeps_its_first_lease(bare_rig, start, on_redis(bare_rig, servers=3))
+
+
+@thorough
+@in_python
+def test_a_stopped_runner_keeps_its_job_behind_pgbouncer(bare_rig, start, database):
+    with PgBouncer(database, pool_mode="transaction") as pooler:
+        keeps_its_first_lease(bare_rig, start, pooler.start().url())
+
+
+def agent_pid(port):
+    """Of the two processes of `exec` that have this admin port among their arguments, the one that is not the supervisor."""
+    for process in pathlib.Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if (process / "comm").read_text() == "election-agent\n" and f"--admin.port={port}\0" in (process / "cmdline").read_text():
+                return int(process.name)
+    raise AssertionError("the agent is not running")
+
+
+@thorough
+@with_asyncio
+def test_a_stopped_runner_keeps_its_job_through_an_agent_crash_and_an_outage(bare_rig, start, database):
+    runner, agent, other = stopped_runner(bare_rig, start, database.url(), "unaware")
+    first = lease(bare_rig.agent)["token"]
+    os.kill(agent_pid(agent.port), signal.SIGKILL)
+    runner.wait_for(lambda: "the election agent died" in runner.output, "the report of the crash")
+    agent.renews_for_a_term()
+    assert lease(bare_rig.agent)["token"] == first
+
+    database.shut_down()
+    time.sleep(TERM / 1000 + 1)  # the lease must expire
+    database.start()
+    agent.renews_for_a_term()
+    assert lease(bare_rig.agent)["token"] != first and lease(bare_rig.agent)["leader"].startswith("a.")
+    succeeds_once(bare_rig, runner, other)
+
+
+@thorough
+@in_python
+def test_a_pause_does_not_start_its_command_beside_a_stopped_runner(bare_rig, start, tmp_path):
+    runner, _, other = stopped_runner(bare_rig, start, on_redis(bare_rig))
+    migrated = tmp_path / "migrated"
+    assert Electctl(bare_rig.agent).run("pause", "--all", f"--wait={2 * TERM}ms", "--", "touch", migrated)[0] == 73
+    assert not migrated.exists()
+    succeeds_once(bare_rig, runner, other)
+
+
+@thorough
+@with_asyncio
+def test_a_stopped_runner_loses_its_job_at_the_timeout(bare_rig, start):
+    runner, _, other = stopped_runner(bare_rig, start, on_redis(bare_rig), timeout=TERM)
+    other.wait_for(lambda: other.all("completed"), "the retry", 60)
+    assert "stalled job has exceeded its timeout" in runner.output
+
+
+@thorough
+@in_python
+def test_a_killed_runner_loses_its_job(bare_rig, start):
+    runner, agent, other = stopped_runner(bare_rig, start, on_redis(bare_rig))
+    wait_for(agent.renewals, "the agent to renew the lease", 30)
+    runner.kill()
+    has_result(bare_rig.agent, "running", 0, 1, "a")
+    other.wait_for(lambda: other.all("completed"), "the retry", 60)
+
+
+@thorough
+@in_python
+def test_a_stopped_leader_is_still_replaced(bare_rig, start):
+    url = on_redis(bare_rig)
+    leader, other = (start(name, "unused", PrivateAgent(f"--store={url}").prefix, term=SHORT_TERM) for name in "ab")
+    leader.ask("lead", "leading")
+    leader.pause()
+    other.ask("lead", "leading")
+
+
+@thorough
+@with_asyncio
+def test_a_healthy_run_needs_no_renewal_by_the_agent(bare_rig, start):
+    url = on_redis(bare_rig)
+    slot, agent = owed(bare_rig.agent), PrivateAgent(f"--store={url}")
+    runner = start("a", "unused", agent.prefix, term=30000)  # the agent would act after 2 s of delay
+    runner.add("report", slot.schedule, "gate").supervise().expect("started")
+    for _ in range(2):
+        wait_for(lambda: int(lease(bare_rig.agent)["expires_in"]) < 25000, "the lease to age", 30)
+        wait_for(lambda: int(lease(bare_rig.agent)["expires_in"]) > 25000, "a renewal", 30)
+    assert agent.renewals() == 0 and "exec:" not in runner.output
+
+
+@thorough
+@pytest.mark.parametrize("store", ["memory", "embedded"])
+def test_a_blocked_worker_of_a_node_cluster_keeps_its_job(bare_rig, tmp_path, store):
+    (tmp_path / "node_modules").symlink_to(sdk.library("typescript") / "node_modules")
+    (tmp_path / "main.mjs").write_text(CLUSTER)
+    agent = PrivateAgent()
+    service = bare_rig.spawn(*agent.prefix, "node", "main.mjs", TERM_MS=TERM, SCHEDULE="@every 2s", EA_DRIVER=store, EA_EMBEDDED_PATH=tmp_path / "db")
+    worker = service.wait_for(lambda: re.search(r"started in (\d+)", service.output), "a run", 60)[1]
+    agent.renews_for_a_term()
+    service.wait_for(lambda: re.search(rf"{STALLED}.*{worker}", service.output), "the warning")
+    assert service.output.count("started in") == 1
+
+    os.kill(int(worker), signal.SIGKILL)  # its shell and the primary live on
+    service.wait_for(lambda: service.output.count("started in") == 2, "the other worker to run the job", 60)
+    agent.renews_for_a_term()
+    (tmp_path / "go-on").touch()
+    assert service.wait_for(lambda: re.search(r"valid: (\w+)", service.output), "the run to end")[1] == "true"
+
+
+def test_a_process_that_the_agent_cannot_inspect_runs_its_jobs_and_is_reported_once(bare_rig):
+    as_in_a_container = ["setpriv", "--bounding-set=-sys_ptrace"] if os.getuid() == 0 else []
+    service = bare_rig.spawn(*as_in_a_container, BUILD / "election-agent", "exec", "--store=memory", "--", sdk.python(), "-c", NOT_DUMPABLE,
+                             PYTHONPATH=sdk.library("python"))
+    service.wait_for(lambda: service.log.count("ran") >= 2, "two runs", 60)
+    [warning] = [line for line in service.log if line != "ran"]
+    assert "cannot watch a job's process" in warning and "another user than the agent" in warning
