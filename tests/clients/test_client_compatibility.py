@@ -7,13 +7,13 @@ import pytest
 
 import job_programs
 from harness import sdk
-from harness.agent import wait_for
+from harness.agent import BUILD, wait_for
 from harness.electctl import Electctl
 from harness.previous import SAMPLE, extract_release, released, released_file
 from harness.shard_workers import SOURCES, VARIANTS, Group
 from harness.version import VERSION
 from job_programs import Replica, Slot, checkpoint
-from job_scenario import completions, has_result, listed, stored
+from job_scenario import completions, has_result, lease, listed, owed, stored
 from scenario import TERM, ask
 
 pytestmark = pytest.mark.thorough
@@ -151,6 +151,26 @@ def test_released_and_current_libraries_share_jobs(bare_rig, language, release, 
     times = completions(replicas)
     assert len(times) == len(set(times)) and len(completions(replicas, "later")) == 1
     assert [replica.messages for replica in replicas] == [[], [], []] and {row["state"] for row in listed(agent).values()} == {"ok"}
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("release", SAMPLE)
+def test_a_run_outlasts_its_term_under_exec_if_only_the_library_or_the_agent_is_current(bare_rig, language, release, start, tmp_path):
+    (command,) = programs_with_released_library(release, language, tmp_path, replica_path(language))
+    [agent] = bare_rig.cluster(1)
+    options = ["exec", f"--store={agent.settings['REDIS_URLS']}", "--"]
+    slot = owed(agent, "old", "new")
+    bare_rig.programs.append(Replica([BUILD / "election-agent", *options, *command], "unused", name="old", term=TERM))
+    replicas = {"old": bare_rig.programs[-1], "new": start("new", "unused", [released("election-agent", release), *options], term=TERM)}
+    for job, replica in replicas.items():
+        replica.add(job, slot.schedule, "gate").supervise().expect("started")
+    tokens = {job: lease(agent, job)["token"] for job in replicas}
+    time.sleep(TERM / 1000 + 1)
+    assert {job: lease(agent, job)["token"] for job in replicas} == tokens
+    for job, replica in replicas.items():
+        replica.send("open")
+        has_result(agent, "succeeded", 0, 1, job, job=job)
+        assert completions([replica], job) == [slot.at] and not re.search("exec:|failed|stepping down", replica.output)
 
 
 @pytest.mark.parametrize("release", SAMPLE)

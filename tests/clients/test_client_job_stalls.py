@@ -16,6 +16,7 @@ from harness.redis import Server
 from job_scenario import completions, has_checked, has_result, lease, owed, with_asyncio
 from job_stalls import RECOVERED, STALLED, PrivateAgent
 from scenario import SHORT_TERM, TERM
+from test_client_jobs import on_store
 
 pytestmark = pytest.mark.timed
 thorough = pytest.mark.thorough
@@ -52,12 +53,12 @@ jobs.run()
 
 
 def on_redis(rig, servers=1):
-    """Returns the URL of a store, which `rig.agent` also uses."""
+    """Returns the option for a store that `rig.agent` also uses."""
     started = [Server(rig.directory / f"redis-{i}").start() for i in range(servers)]
     rig.servers += started
     url = ",".join(server.url for server in started)
     rig.agent = rig.new_agent(DRIVER=None, STORE=url).start()
-    return url
+    return f"--store={url}"
 
 
 @pytest.fixture
@@ -68,10 +69,10 @@ def database(bare_rig):
         bare_rig.agent.stop()
 
 
-def stopped_runner(rig, start, url, action="gate", term=TERM, **job):
+def stopped_runner(rig, start, *store, action="gate", **job):
     """Returns a replica that is stopped during its run, its agent, and a second replica."""
-    slot, agent = owed(rig.agent), PrivateAgent(f"--store={url}")
-    runner, other = start("a", "unused", agent.prefix, term=term), start("b", "unused", PrivateAgent(f"--store={url}").prefix, term=term)
+    slot, agent = owed(rig.agent), PrivateAgent(*store)
+    runner, other = start("a", "unused", agent.prefix, term=TERM), start("b", "unused", PrivateAgent(*store).prefix, term=TERM)
     other.add("report", slot.schedule)
     runner.add("report", slot.schedule, action, **job).supervise().expect("started")
     runner.pause()
@@ -86,8 +87,8 @@ def succeeds_once(rig, runner, other):
     assert len(completions([runner, other])) == 1 and not other.all("started")
 
 
-def keeps_its_first_lease(rig, start, url):
-    runner, agent, other = stopped_runner(rig, start, url)
+def keeps_its_first_lease(rig, start, *store):
+    runner, agent, other = stopped_runner(rig, start, *store)
     first = lease(rig.agent)["token"]
     agent.renews_for_a_term()
     runner.wait_for(lambda: re.search(rf"{STALLED}.*report.*{runner.pid}", runner.output), "the warning")
@@ -114,7 +115,15 @@ def test_a_stopped_runner_keeps_its_job_on_a_redis_quorum(bare_rig, start):
 @in_python
 def test_a_stopped_runner_keeps_its_job_behind_pgbouncer(bare_rig, start, database):
     with PgBouncer(database, pool_mode="transaction") as pooler:
-        keeps_its_first_lease(bare_rig, start, pooler.start().url())
+        keeps_its_first_lease(bare_rig, start, f"--store={pooler.start().url()}")
+
+
+@thorough
+@in_python
+def test_a_stopped_runner_keeps_its_job_on_kubernetes(bare_rig, start):
+    with contextlib.ExitStack() as stack:
+        bare_rig.agent = on_store(bare_rig, stack, "kubernetes")
+        keeps_its_first_lease(bare_rig, start, "--driver=kubernetes", "--kube.in_cluster=false", f"--kube.config={bare_rig.directory}/kubeconfig")
 
 
 def agent_pid(port):
@@ -129,7 +138,7 @@ def agent_pid(port):
 @thorough
 @with_asyncio
 def test_a_stopped_runner_keeps_its_job_through_an_agent_crash_and_an_outage(bare_rig, start, database):
-    runner, agent, other = stopped_runner(bare_rig, start, database.url(), "unaware")
+    runner, agent, other = stopped_runner(bare_rig, start, f"--store={database.url()}", action="unaware")
     first = lease(bare_rig.agent)["token"]
     os.kill(agent_pid(agent.port), signal.SIGKILL)
     runner.wait_for(lambda: "the election agent died" in runner.output, "the report of the crash")
@@ -175,8 +184,8 @@ def test_a_killed_runner_loses_its_job(bare_rig, start):
 @thorough
 @in_python
 def test_a_stopped_leader_is_still_replaced(bare_rig, start):
-    url = on_redis(bare_rig)
-    leader, other = (start(name, "unused", PrivateAgent(f"--store={url}").prefix, term=SHORT_TERM) for name in "ab")
+    store = on_redis(bare_rig)
+    leader, other = (start(name, "unused", PrivateAgent(store).prefix, term=SHORT_TERM) for name in "ab")
     leader.ask("lead", "leading")
     leader.pause()
     other.ask("lead", "leading")
@@ -185,8 +194,8 @@ def test_a_stopped_leader_is_still_replaced(bare_rig, start):
 @thorough
 @with_asyncio
 def test_a_healthy_run_needs_no_renewal_by_the_agent(bare_rig, start):
-    url = on_redis(bare_rig)
-    slot, agent = owed(bare_rig.agent), PrivateAgent(f"--store={url}")
+    store = on_redis(bare_rig)
+    slot, agent = owed(bare_rig.agent), PrivateAgent(store)
     runner = start("a", "unused", agent.prefix, term=30000)  # the agent would act after 2 s of delay
     runner.add("report", slot.schedule, "gate").supervise().expect("started")
     for _ in range(2):

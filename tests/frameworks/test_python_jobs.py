@@ -1,6 +1,9 @@
 """The recipes for `Jobs` in docs/clients/python.md, with their commands. The first run in each process starts child processes."""
 import functools
+import os
 import re
+import shlex
+import signal
 
 import pytest
 
@@ -12,6 +15,7 @@ from harness import sdk
 from harness.postgres import PASSWORD, Postgres
 from job_recipes import runs, runs_each_time_once_and_finishes_its_run_after_sigterm
 from job_restarts import UTC, Restart
+from job_stalls import STALLED, PrivateAgent
 
 # With --preload, this creates the jobs in the master, as an application that reports their status does.
 FLASK_APP = "import background, flask\napp = flask.Flask(__name__)\n"
@@ -45,6 +49,15 @@ def write(lease, at):
         other.execute("SELECT pg_terminate_backend(%s, 10000)", [session.id])
     plain_write(lease, at)
 """
+# Opening the FIFO blocks with the interpreter lock.
+STALLING_REPORTS = """
+import ctypes, os
+
+def write(lease, at):
+    os.write(1, f"started {at} in {os.getpid()}\\n".encode())
+    ctypes.PyDLL(None).open(b"input", os.O_RDONLY)
+    os.write(1, f"valid: {lease.is_valid()}\\n".encode())
+"""
 preloads = pytest.mark.parametrize("options", ["", " --preload"], ids=["default", "preload"])
 
 
@@ -58,6 +71,29 @@ def test_gunicorn(bare_rig, options):
     write_reports(bare_rig)
     (bare_rig.directory / "wsgi.py").write_text(FLASK_APP)
     runs_each_time_once_and_finishes_its_run_after_sigterm(bare_rig, pypi.spawn(bare_rig, python_programs.command("gunicorn_jobs") + options))
+
+
+@preloads
+def test_a_gunicorn_worker_in_a_c_call_keeps_its_job_under_exec(bare_rig, options):
+    home, agent = bare_rig.directory, PrivateAgent("--store=memory")
+    job_recipes.write(home, "background.py", "gunicorn_jobs.py")
+    (home / "background.py").write_text((home / "background.py").read_text().replace("Jobs()", "Jobs(term=6)"))
+    (home / "reports.py").write_text(STALLING_REPORTS)
+    (home / "wsgi.py").write_text(FLASK_APP)
+    os.mkfifo(home / "input")
+    command = shlex.join(map(str, agent.prefix)) + " " + python_programs.command("gunicorn_jobs") + options + " --timeout 600"
+    replica = pypi.spawn(bare_rig, command)
+    stalled = replica.wait_for(lambda: re.search(r"started .* in (\d+)", replica.output), "a run to start", recipes.STARTUP)[1]
+    agent.renews_for_a_term()
+    replica.wait_for(lambda: re.search(f"{STALLED}.*{stalled}", replica.output), "the warning")
+    assert len(runs(replica, "started")) == 1
+
+    os.kill(int(stalled), signal.SIGKILL)  # as Gunicorn does at its timeout
+    replica.wait_for(lambda: len(runs(replica, "started")) == 2, "another worker to run the job", recipes.STARTUP)
+    agent.renews_for_a_term()
+    assert len(runs(replica, "started")) == 2
+    (home / "input").write_text("")
+    assert replica.wait_for(lambda: re.search(r"valid: (\w+)", replica.output), "the run to end")[1] == "True"
 
 
 @preloads
