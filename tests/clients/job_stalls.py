@@ -13,9 +13,9 @@ RENEWALS_PER_TERM = 3  # of the agent, rounded up
 class PrivateAgent:
     """`prefix` starts a command under it."""
 
-    def __init__(self, *options, program=BUILD / "election-agent"):
+    def __init__(self, *options):
         self.port = free_port()
-        self.prefix = [program, "exec", *options, f"--admin.port={self.port}", "--bind=127.0.0.1", "--"]
+        self.prefix = [BUILD / "election-agent", "exec", *options, f"--admin.port={self.port}", "--bind=127.0.0.1", "--"]
 
     def renewals(self):
         """Returns how many renewals the agent has made for stalled processes, or None while it restarts."""

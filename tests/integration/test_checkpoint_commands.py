@@ -1,7 +1,10 @@
 """`electctl checkpoints`, and the other commands that meet a checkpoint."""
+import functools
+import http.server
 import json
 import pathlib
 import signal
+import threading
 from collections.abc import Callable
 
 import pytest
@@ -267,14 +270,23 @@ def test_an_export_fails_without_its_agent(agent: Agent) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("release", [PREVIOUS])
-def test_an_agent_of_the_previous_release_gives_a_clear_error(agents: Callable[..., Agent], tmp_path: pathlib.Path, release: str) -> None:
+def test_the_commands_work_at_an_agent_of_the_previous_release(agents: Callable[..., Agent], tmp_path: pathlib.Path, release: str) -> None:
     agent = agents()
     agent.program = released("election-agent", release)
     checkpoints.store(agent.start(), {"default/a": "1"})
     for words in [], ["set", "a", "2"], ["delete", "a"], ["import", saved(tmp_path, {"election": "b", "value": "1"})]:
-        code, out, err = Electctl(agent).run("checkpoints", *words)
-        assert (code, out) == (WRONG_USE, "") and "upgrade the agent" in err, err
-    assert Electctl(agent).json("elect", "info", "a")[1]["checkpoint"] == "1"
+        code, _, err = Electctl(agent).run("checkpoints", *words)
+        assert code == 0, err
+    assert [(row["election"], row["value"]) for row in Electctl(agent).json("checkpoints")[1]["checkpoints"]] == [("b", "1")]
+
+
+def test_a_server_without_the_route_gives_a_clear_error(tmp_path: pathlib.Path) -> None:
+    handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=str(tmp_path))
+    with http.server.HTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        code, out, err = Electctl().run("checkpoints", host=f"127.0.0.1:{server.server_port}")
+        server.shutdown()
+    assert (code, out) == (WRONG_USE, "") and "upgrade the agent" in err, err
 
 
 def test_info_shows_the_checkpoint_and_a_scheduled_run_keeps_it(site: tuple[Agent, list[str]]) -> None:

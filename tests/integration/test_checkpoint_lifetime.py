@@ -15,8 +15,6 @@ from harness.rest_calls import campaign, extend, resign
 
 YEAR_S = 365 * 86400
 USAGE = "election_agent_checkpoint_usage_percent"
-# The upgrade step before a rollback. Release 1.1 deletes a vacant row 36 days after this time.
-RESTART_RETENTION = "UPDATE election.ela_records SET written = now() WHERE key LIKE 'election/%'"
 CONSUMER = """
 import sys
 from election_agent import Election
@@ -155,14 +153,13 @@ def test_both_releases_work_after_a_deletion_and_a_rollback(request, agents, ser
     assert delete(use(new), "default/backup")[0] == 200
     use(old).wait_for(lambda: old.json("GET", "/jobs")[1]["jobs"] == [], "the deletion in the list, which can lag")
     assert (run_job(old), run_job(new)) == ("ran", "")
-    assert delete(use(old), "default/feed")[0] == 405
+    assert delete(use(old), "default/feed")[0] == 200 and consume(new_library, new, "3") == "None"
 
     set_lock_delay(use(new), "payroll")
     for agent in running:
         agent.stop()
     if postgres:
         postgres.sql("UPDATE election.ela_records SET written = now() - interval '999 days' WHERE key LIKE 'election/%'")
-        postgres.sql(RESTART_RETENTION)
     old.start()
     store(old, {"default/other": "1"})
     assert read(old, "default/feed") == "3" and old.json("GET", "/elections/default/payroll")[1]["lock_delay"] == 30000
