@@ -48,8 +48,9 @@ func (s *jobSession) hold(ctx, stop context.Context, token int64) (err error) {
 }
 
 // reclaim tries to replace a lease that has ended. It does not resign that lease, because a drain
-// would take that for the end of the run.
-func (s *jobSession) reclaim() error {
+// would take that for the end of the run. After a drain, other processes may start the job until the
+// function has returned.
+func (s *jobSession) reclaim(hasReturned bool) (err error) {
 	if s.isHeld() {
 		return nil
 	}
@@ -57,7 +58,9 @@ func (s *jobSession) reclaim() error {
 		s.previous, s.past, s.name = old, old.token, ""
 		s.beginCampaign()
 	}
-	err := s.campaignAgain()
+	if hasReturned || !s.isDrained() {
+		err = s.campaignAgain()
+	}
 	if err == nil && s.previous != nil {
 		err = s.resume()
 	}
@@ -65,6 +68,16 @@ func (s *jobSession) reclaim() error {
 		s.opts.Logger.Info("lease taken back")
 	}
 	return err
+}
+
+func (s *jobSession) isDrained() bool {
+	if s.previous != nil && s.drain != noDrain {
+		election, err := s.client.withPath(s.client.infoPath()).call(context.Background(), http.MethodGet, nil, reclaimTimeout)
+		if err == nil { // the next request reports an outage
+			s.drain = s.drain.afterRead(election, s.previous.leader, s.previous.token)
+		}
+	}
+	return s.drain == drainConfirmed
 }
 
 // resume continues under the previous lease, if the store still has it and no drain rejects it.
