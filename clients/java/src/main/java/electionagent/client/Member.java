@@ -6,6 +6,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 
 /** Runs one candidate for each assigned shard, for one call of run or supervise. */
@@ -21,8 +22,8 @@ final class Member {
   private final Thread thread = Threads.daemon("election-member", this::run);
   private volatile boolean accepted; // a shard has been led, so later rejections are retried
 
-  // Guarded by this.
-  private final Map<Integer, Candidate> candidates = new TreeMap<>();
+  // Guarded by this, except that any thread can read the candidates.
+  private final Map<Integer, Candidate> candidates = new ConcurrentHashMap<>();
   private final List<Thread> ending = new ArrayList<>(); // of the candidates that finish last
   private Set<Integer> assigned = Set.of();
   private boolean stopped;
@@ -70,7 +71,8 @@ final class Member {
         .toList();
   }
 
-  private synchronized Map<Integer, Candidate> snapshot() {
+  /** Takes no lock, because the member could queue behind the application's virtual threads. */
+  private Map<Integer, Candidate> snapshot() {
     return new TreeMap<>(candidates);
   }
 
