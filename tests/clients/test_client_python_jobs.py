@@ -2,9 +2,10 @@
 import pytest
 
 from harness import sdk
+from harness.program import BUILD
 from job_programs import Slot, last_attempt, start_replica, store_checkpoint
 from job_scenario import has_result, owed
-from scenario import python_program
+from scenario import TERM, python_program
 
 
 def run(rig, code, **variables):
@@ -295,6 +296,41 @@ def test_work_that_never_ran_is_not_a_success(bare_rig):
     for job, kind in kinds.items():
         assert last_attempt(bare_rig.agent, job)[0] == ("failed" if kind else "succeeded")
         assert (f"{job}: the function returned {kind}" if kind else f"{job}: None") in output
+
+
+@pytest.mark.timed
+def test_a_coroutine_keeps_its_lease_after_an_hour_of_blocking(bare_rig):
+    output = run(bare_rig, f"""
+        import time
+        from election_agent import _asyncio
+
+        class AnHourAgo(_asyncio.Stopwatch):
+            def elapsed(self):
+                return super().elapsed() + 3600
+
+        async def report(lease, at):
+            _asyncio.Stopwatch = AnHourAgo
+            time.sleep(1.4 * {TERM / 1000})
+            print("valid:", lease.is_valid())
+
+        jobs = AsyncJobs(term={TERM / 1000}, after_run=lambda: jobs.close())
+        jobs.add("report", "{owed(bare_rig.agent).schedule}", report)
+        asyncio.run(jobs.run())
+    """)
+    assert "valid: True" in output and "event loop is blocked" not in output
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("is_private", [True, False], ids=["private", "shared"])
+def test_green_threads_under_exec_cause_a_warning_only_with_a_shared_agent(bare_rig, is_private):
+    code = f"""from gevent import monkey; monkey.patch_all()
+from election_agent import Jobs
+jobs = Jobs(endpoints={None if is_private else bare_rig.agent.url!r}, after_run=lambda: jobs.close())
+jobs.add("report", "@every 1s", print)
+jobs.run()
+"""
+    program = bare_rig.spawn(BUILD / "election-agent", "exec", "--store=memory", "--", "/usr/bin/python3", "-c", code, PYTHONPATH=sdk.library("python"))
+    assert program.ended(60) == 0 and ("threads are monkey-patched" in program.output) != is_private, program.output
 
 
 @pytest.mark.thorough

@@ -13,6 +13,7 @@ import pytest
 
 from fault_proxy import FaultProxy, forward, held_until, replace, unavailable
 from harness import sdk
+from harness.electctl import Electctl
 from harness.program import BUILD, Program
 from job_programs import checkpoint, last_attempt, store_checkpoint
 from job_scenario import is_vacant, owed, revoke, sent, stored, timestamp, with_members
@@ -33,6 +34,16 @@ jobs.add(name, schedule, (lease) => {
 })
 await sleep(Number(termMs))
 await jobs.run()
+"""
+# Gives the renewal thread a heartbeat of the event loop that is an hour old.
+BLOCKED_FOR_AN_HOUR = """
+const threads = require('node:worker_threads')
+threads.Worker = class extends threads.Worker {
+  constructor(source, { workerData, ...options }) {
+    const heartbeat = BigInt64Array.of(workerData.heartbeat[0] - 3600000n)
+    super(source, { ...options, workerData: { ...workerData, heartbeat } })
+  }
+}
 """
 
 
@@ -78,6 +89,31 @@ def test_a_thread_renews_without_the_preloaded_modules(start, tmp_path):
 def test_a_private_agent_renews_instead_of_a_thread(start):
     program = start("local://", [BUILD / "election-agent", "exec", "--store=memory", "--", *sdk.program("typescript", SOURCE)])
     assert finish(program, "renewal") == {**healthy(), "threads": 0}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("options, threads", [(["--allow-fs-write=/dev/shm"], 0), (["--allow-worker", "--no-warnings"], 1)], ids=["run_file", "thread"])
+def test_a_run_under_exec_uses_what_the_permissions_allow(start, options, threads):
+    node, *rest = sdk.program("typescript", SOURCE)
+    permissions = ["--permission", "--allow-net", "--allow-fs-read=*", *options]
+    report = finish(start("local://", [BUILD / "election-agent", "exec", "--store=memory", "--", node, *permissions, *rest]), "renewal")
+    assert {**report, "messages": []} == {**healthy(), "threads": threads}
+    assert ["cannot create a run file" in message for message in report["messages"]] == [True] * threads
+
+
+def test_the_thread_renews_after_an_hour_of_blocking(start, tmp_path):
+    (tmp_path / "hour.cjs").write_text(BLOCKED_FOR_AN_HOUR)
+    assert finish(start(env={"NODE_OPTIONS": "--require=./hour.cjs"}), "renewal") == healthy()
+
+
+@pytest.mark.parametrize("source", ["setDefaultCACertificates", *(pytest.param(one, marks=pytest.mark.thorough) for one in ("system", "openssl"))])
+def test_the_thread_has_the_default_cas_of_the_process(bare_rig, start, pki, tmp_path, source):
+    if int(sdk.execute("node", "-p", "parseInt(process.versions.node)", cwd=tmp_path)) < 26:
+        pytest.skip("Node.js 26 or later is not installed")
+    (tmp_path / "trust.cjs").write_text("require('node:tls').setDefaultCACertificates([require('node:fs').readFileSync(process.env.SSL_CERT_FILE)])")
+    option = "--require=./trust.cjs" if source == "setDefaultCACertificates" else f"--use-{source}-ca"
+    program = start(bare_rig.secure_agent(pki), env={"NODE_OPTIONS": option, "SSL_CERT_FILE": pki / "ca.crt"})
+    assert finish(program, "renewal") == healthy()
 
 
 @pytest.mark.thorough
@@ -195,6 +231,23 @@ def test_the_thread_continues_under_the_old_lease_after_an_abandoned_drain(bare_
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize("lease", ["first", "taken_back"])
+def test_the_thread_leaves_a_job_to_others_after_a_step_down(bare_rig, start, lease):
+    """The function then blocks no longer, but the main thread must not campaign either until it has returned."""
+    agent, proxy = bare_rig.agent, bare_rig.proxy
+    program = start(proxy.url, unaware=True)
+    if lease == "taken_back":
+        revoke(agent)
+        program.wait_for(lambda: token(agent), "a new lease", 60)
+    assert Electctl(agent).run("elect", "step-down", "report", "--drain=1s")[0] == 75
+    for count, command in enumerate(["term", "sleep"], 1):
+        program.write_line(command)
+        program.wait_for(lambda: len({"term", "sleep"} & set(program.log)) == count, "a term to pass", 60)
+        assert is_vacant(agent), command
+    assert finish(program)["starts"] == 1 and last_attempt(agent)[:3] == ("succeeded", 0, 1)
+
+
+@pytest.mark.thorough
 def test_the_thread_resigns_if_its_run_was_replaced(bare_rig, start):
     agent, proxy, replaced = bare_rig.agent, bare_rig.proxy, threading.Event()
     program = start(proxy.url, unaware=True)
@@ -224,6 +277,20 @@ def test_the_thread_renews_under_bun_and_deno(bare_rig):
                 for name in ("bun", "deno")}
     for name, program in programs.items():
         assert (program.ended(60), program.log, last_attempt(agent, name)[:3]) == (0, ["valid: true"], ("succeeded", 0, 1)), name
+
+
+@pytest.mark.thorough
+def test_bun_and_deno_keep_a_blocked_job_under_exec(bare_rig):
+    """Deno would ask for a permission that it lacks."""
+    sdk.install_typescript(bare_rig.directory)
+    (bare_rig.directory / "old.mjs").write_text(OLD_PROCESS)
+    deno = sdk.javascript_runtime("deno")
+    commands = [sdk.javascript_runtime("bun"), ["env", "TMPDIR=/tmp", *deno, "--allow-write=/tmp"], deno]
+    programs = [bare_rig.spawn(BUILD / "election-agent", "exec", "--store=memory", "--", *command, "old.mjs", "report", "@every 1s", TERM * 1000)
+                for command in commands]
+    for program, has_file in zip(programs, [True, True, False]):
+        assert program.ended(60) == 0 and "valid: true" in program.log, program.output
+        assert ("cannot create a run file" not in program.output, "job's process is stalled" in program.output) == (has_file, has_file), program.output
 
 
 @pytest.mark.thorough

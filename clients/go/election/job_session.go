@@ -3,6 +3,7 @@ package election
 import (
 	"context"
 	"net/http"
+	"os"
 	"time"
 )
 
@@ -31,15 +32,15 @@ func (s *jobSession) acquire(ctx, stop context.Context, timeout time.Duration) e
 		return err
 	}
 	if s.client.isPrivate() {
-		s.runFile = newRunFile(s.opts.Clock, timeout)
+		s.runFile = newRunFile(s.opts, timeout, "/dev/shm", os.TempDir())
 	}
-	err = s.hold(ctx, stop, token)
-	s.lease.runFile.Store(s.runFile)
-	return err
+	return s.hold(ctx, stop, token, s.runFile)
 }
 
-func (s *jobSession) hold(ctx, stop context.Context, token int64) (err error) {
+// hold gets a file only for the first lease of a run.
+func (s *jobSession) hold(ctx, stop context.Context, token int64, file *runFile) (err error) {
 	s.lease, s.previous = s.newLease(ctx, token), nil
+	s.lease.runFile.Store(file) // before a renewal can revoke the lease
 	// A grant has no usable deadline, because it may have been delayed.
 	if err = s.renew(stop, s.lease); err == nil && s.lease.IsValid() {
 		s.leadership = beginLeadership(s.session, s.lease)
@@ -84,7 +85,7 @@ func (s *jobSession) isDrained() bool {
 func (s *jobSession) resume() error {
 	ctx, previous, campaignName := context.Background(), s.previous, s.name
 	s.name = previous.leader
-	err := s.hold(ctx, ctx, previous.token)
+	err := s.hold(ctx, ctx, previous.token, nil)
 	if err != nil {
 		s.previous, s.name = s.endLease(), campaignName
 	}
@@ -113,7 +114,7 @@ func (s *jobSession) campaignAgain() error {
 		return s.campaignAgain()
 	}
 	if token != 0 {
-		return s.hold(ctx, ctx, token)
+		return s.hold(ctx, ctx, token, nil)
 	}
 	return err
 }
@@ -122,7 +123,7 @@ func (s *jobSession) giveUp(stop context.Context) {
 	last := s.lastLease()
 	s.endLease()
 	if s.runFile != nil {
-		_ = s.runFile.file.Close()
+		s.runFile.close()
 		s.runFile = nil
 	}
 	if last != nil {

@@ -39,7 +39,7 @@ export interface Backup {
   isLost?(): boolean
   /** Reports a renewal by the main thread. */
   renewed?(sent: Stopwatch, validityMs: number): void
-  /** Ends the renewals after this time. Undefined restores the default limit. */
+  /** Ends the renewals after this time. Undefined removes the limit. */
   setTimeout?(ms: number | undefined): void
   /** Returns, only once, the fencing token of a lease that has replaced this one, or 0. */
   takeGrant?(): number

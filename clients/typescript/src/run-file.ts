@@ -3,19 +3,43 @@ import { randomBytes } from 'node:crypto'
 import { closeSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 
+import { messageOf } from './errors.js'
+import type { Config } from './options.js'
 import { startStopwatch } from './timing.js'
 
-/** The agent keeps the lease while this file is open, and writes the lease's deadline to it. */
+const HEADER_BYTES = 8
+const MAX_TIMEOUT_MS = 1e12 // a longer one is no limit, and could exceed the agent's range
+
+interface Deno {
+  permissions: { querySync(permission: { name: string; path: string }): { state: string } }
+}
+
+let warned = false
+
+/** Deno would stop the process, and ask for the permission on the terminal. */
+function checkDenoPermissions(path: string): void {
+  const permissions = (globalThis as { Deno?: Deno }).Deno?.permissions
+  for (const name of ['read', 'write']) {
+    if (permissions && permissions.querySync({ name, path }).state !== 'granted') {
+      throw new Error(`requires --allow-${name}=${path}`)
+    }
+  }
+}
+
+/**
+ * The agent keeps the lease while this file is open, and writes the lease's deadline to it.
+ * src/api/service/run_file.h has the format.
+ */
 export class RunFile {
   readonly reference: string
+  readonly timeoutMs: number
   readonly #created = startStopwatch()
-  readonly #header = Buffer.alloc(8)
+  readonly #header = Buffer.alloc(HEADER_BYTES)
   #fd?: number
 
-  private constructor(
-    directory: string,
-    readonly timeoutMs: number,
-  ) {
+  private constructor(directory: string, timeoutMs: number) {
+    this.timeoutMs = timeoutMs < MAX_TIMEOUT_MS ? Math.ceil(timeoutMs) : 0
+    checkDenoPermissions(directory)
     const id = randomBytes(12).toString('hex')
     const path = `${directory}/election-run-${id}`
     this.#fd = openSync(path, 'wx+', 0o600)
@@ -29,15 +53,23 @@ export class RunFile {
     }
   }
 
-  static create(timeoutMs = Infinity): RunFile | undefined {
-    if ('Deno' in globalThis) return undefined // it would ask for the permission to write
-    for (const directory of ['/dev/shm', tmpdir()]) {
+  /** Returns undefined if each directory is missing, full, read-only or not permitted. */
+  static create(
+    { log }: Config,
+    timeoutMs = Infinity,
+    directories = ['/dev/shm', tmpdir()],
+  ): RunFile | undefined {
+    const errors: string[] = []
+    for (const directory of directories) {
       try {
-        return new RunFile(directory, timeoutMs < 1e12 ? Math.ceil(timeoutMs) : 0)
-      } catch {
-        // It is missing, full or read-only.
+        return new RunFile(directory, timeoutMs)
+      } catch (error) {
+        errors.push(messageOf(error))
       }
     }
+    const message = 'cannot create a run file; a job whose process stalls may be repeated'
+    if (!warned) log('warn', message, { error: errors.join('; ') })
+    warned = true
     return undefined
   }
 
@@ -45,7 +77,7 @@ export class RunFile {
   readonly remaining = (): number => {
     if (this.#fd === undefined) return 0
     const elapsed = this.#created() // first, so that a pause cannot make the deadline stale
-    readSync(this.#fd, this.#header, 0, this.#header.length, 0)
+    readSync(this.#fd, this.#header, 0, HEADER_BYTES, 0)
     return Math.max(0, Number(this.#header.readBigUInt64BE()) - elapsed)
   }
 

@@ -1,7 +1,8 @@
 // Runs the job "report" once, beside `others` that wait for it. Its argument has the options, as JSON.
 //
 // The job prints "blocked", and blocks the event loop from its first statement until the command `return` on stdin. The command `renewal`
-// waits for a renewal of the lease, and `term` waits for a term. Each is printed when it is done. The last line is a report.
+// waits for a renewal of the lease, and `term` waits for a term. `sleep` does so without blocking. Each is printed when it is done. The
+// last line is a report.
 import assert from 'node:assert/strict'
 import { readFileSync, readSync, writeSync } from 'node:fs'
 import { setImmediate as yieldOnce, setTimeout as sleep } from 'node:timers/promises'
@@ -34,10 +35,11 @@ function readLine() {
   return 'return'
 }
 
-function obeyCommands(lease) {
+async function obeyCommands(lease) {
   print('blocked')
   for (let command; (command = readLine()) !== 'return'; print(command)) {
     if (command === 'term') block(options.termMs)
+    if (command === 'sleep') await sleep(options.termMs)
     if (command !== 'renewal') continue
     const deadline = () => performance.now() + lease.remaining()
     for (const first = deadline(); lease.isValid() && deadline() < first + options.termMs / 3; ) block(20)
@@ -47,7 +49,7 @@ function obeyCommands(lease) {
 async function blockDuringRequest(lease) {
   const read = lease.readCheckpoint()
   await yieldOnce() // until the library has started the request
-  obeyCommands(lease)
+  await obeyCommands(lease)
   await read
 }
 
