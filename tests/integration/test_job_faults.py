@@ -60,17 +60,20 @@ def test_a_step_that_keeps_failing_ends_the_wait_and_frees_the_lease(job, store,
     assert read("work") == "" and leader_of(store, "job") is None
 
 
-def test_without_a_limit_on_attempts_a_job_runs_although_its_start_was_not_recorded(store, proxy):
-    proxy.fail(START)
-    code, output = run_once(proxy, "job", DAILY, "-v", "--", "sh", "-c", WORK)
-    assert code == 0 and "cannot record the attempt" in output
+def test_a_short_failure_of_the_start_does_not_drop_a_run_that_cannot_wait(job, store, proxy, clock):  # noqa: F811
+    fault = proxy.fail(START, times=10)
+    run = job(DAILY, "--wait=0", at=proxy, command=WORK)
+    assert run.ended_within(30) == 0 and fault.hits == 10 and run.output == ""
     assert read("work") == "x" and last_attempt(store) == ("succeeded", 1)
 
 
+@pytest.mark.parametrize("limit", [[], ["--attempts=1"]], ids=["unlimited", "limited"])
 @pytest.mark.parametrize("applied", [False, True], ids=["rejected", "applied"])
-def test_a_failed_write_of_the_start_does_not_use_up_an_attempt(job, store, proxy, clock, applied):  # noqa: F811
-    proxy.fail(START, times=2, applied=applied)
-    run = job(DAILY, "--attempts=1", at=proxy, command="echo started; read line; true", stdin=subprocess.PIPE)
+def test_a_failed_write_of_the_start_does_not_use_up_an_attempt(job, store, proxy, clock, applied, limit):  # noqa: F811
+    fault = proxy.fail(START, applied=applied)
+    run = job(DAILY, *limit, at=proxy, command="echo started; read line; true", stdin=subprocess.PIPE)
+    clock.wait_for(lambda: run.log, "the error", 30)
+    fault.end()
     clock.wait_for(lambda: "started" in run.log or not run.running(), "the command to start")
     assert run.running() and "cannot record the attempt" in run.output, run.output
     assert last_attempt(store) == ("running", 1)
@@ -164,9 +167,10 @@ def test_forget_reports_a_failed_write_and_frees_the_lease(store, proxy):
     assert Electctl().run("jobs", "forget", "job", *address(proxy))[0] == YES
 
 
-def test_an_invocation_that_gives_up_withdraws_its_attempt(job, store, proxy, clock):  # noqa: F811
+@pytest.mark.parametrize("limit", [[], ["--attempts=1"]], ids=["unlimited", "limited"])
+def test_an_invocation_that_gives_up_withdraws_its_attempt(job, store, proxy, clock, limit):  # noqa: F811
     fault = proxy.fail(START, applied=True)
-    assert job(DAILY, "--attempts=1", "--wait=0", at=proxy, command=WORK).ended_within(30) == UNAVAILABLE
+    assert job(DAILY, *limit, "--wait=0", at=proxy, command=WORK).ended_within(30) == UNAVAILABLE
     assert read("work") == "" and last_attempt(store) == ("aborted", 0)
     fault.end()
     assert job(DAILY, "--attempts=1", at=proxy, command=WORK).ended_within(30) == 0 and read("work") == "x"
@@ -174,6 +178,10 @@ def test_an_invocation_that_gives_up_withdraws_its_attempt(job, store, proxy, cl
 
 def test_an_unstarted_attempt_is_reused_after_later_writes_fail(job, store, proxy, clock):  # noqa: F811
     proxy.fail(START, times=1, applied=True)
-    proxy.fail(r"PUT \S+/checkpoint", times=5)
-    assert job(DAILY, "--attempts=1", at=proxy, command=WORK).ended_within(30) == 0
+    withdrawals = proxy.fail(r"PUT \S+/checkpoint.*result\W+aborted")
+    starts = proxy.fail(START)
+    run = job(DAILY, "--attempts=1", at=proxy, command=WORK)
+    clock.wait_for(lambda: withdrawals.hits >= 2, "two failed starts", 60)
+    starts.end()
+    assert run.ended_within(30) == 0
     assert read("work") == "x" and last_attempt(store) == ("succeeded", 1)

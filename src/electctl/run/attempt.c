@@ -10,6 +10,7 @@
 #include "electctl/output.h"
 
 #define RECORD_RETRY_MS 200
+#define START_RETRY_MS  5000 /* so that a short failure does not drop a run that has no time left to wait */
 #define LABEL_BYTES     64
 
 /* Describes a period for messages. Uses UTC, because the hosts may have different time zones. */
@@ -193,7 +194,7 @@ enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[
     attempt->began = clock_mono(&clock_system);
     start_record(attempt, token, attempt->decision.attempts + 1);
     attempt->begun = attempt->record.attempt;
-    return write_record(attempt, 0, reason);
+    return write_record(attempt, START_RETRY_MS, reason);
 }
 
 /* Ends the record's attempt as a failure that does not count against --attempts. */
@@ -211,7 +212,7 @@ void attempt_withdraw(struct run_attempt *attempt)
     const struct run_state *run = attempt->leadership->run;
     char text[JOB_RECORD_BYTES];
     char reason[ELECTION_TEXT_BYTES];
-    if (attempt->begun.number == 0 || run->plan.attempts_max == 0) {
+    if (attempt->begun.number == 0) {
         return;
     }
     fail_uncounted(attempt, JOB_RESULT_ABORTED, RUN_EXIT_UNAVAILABLE);

@@ -34,7 +34,10 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
  */
 void attempt_restore(struct run_attempt *attempt, uint64_t token);
 
-/* Records the start before the command runs, so that the attempt counts even if this host dies. Blocks for up to 3 seconds. */
+/*
+ * Records the start before the command runs, so that the attempt counts even if this host dies. A failed write is
+ * retried for 5 seconds.
+ */
 enum err attempt_begin(struct run_attempt *attempt, uint64_t token,
                        char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
 

@@ -27,6 +27,7 @@ struct wait {
     bool record_failed; /* a failure to read or write the job's record has been reported */
     bool is_paused;     /* the job is paused, so this process does not campaign */
     bool store_reported;
+    bool is_start_unrecorded; /* the last write of a start has failed */
     enum election_block blocked; /* why no leader could be elected at the last check */
 };
 
@@ -38,8 +39,8 @@ void wait_init(struct wait *wait, struct leadership *leadership, struct run_atte
 
 /*
  * Returns WAIT_CONTINUE to keep waiting, or WAIT_START to start the command. If electctl should exit instead,
- * logs the reason and returns the exit status. Reading or writing a job's record can block this call for a
- * few seconds.
+ * logs the reason and returns the exit status. Reading or writing a job's record can block this call for
+ * several seconds.
  */
 int wait_check(struct wait *wait, struct mono now);
 

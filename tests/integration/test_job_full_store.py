@@ -1,0 +1,86 @@
+"""A store that grants leases but rejects a job's record. Without the record, every host would run the job."""
+import resource
+from collections.abc import Callable
+from typing import NamedTuple
+
+import pytest
+
+from harness import checkpoints
+from harness.electctl import Electctl
+from harness.pairs import postgres_for
+from harness.rest_calls import campaign
+from harness.run import UNAVAILABLE, Run
+from harness.run_fixtures import at_noon, job, read  # noqa: F401
+
+JOB = ("--once-per=1d", "--wait=10s")
+WORK = "printf x >>work"
+# PostgreSQL fails only the writes that need a new page, such as the one that adds the record to a row.
+FAIL_RECORD_WRITES = """
+CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full USING MESSAGE = 'No space left on device'; END $$;
+CREATE TRIGGER full_disk BEFORE UPDATE ON ela_records FOR EACH ROW WHEN (NEW.value::text LIKE '%invoked%') EXECUTE FUNCTION fail();
+"""
+
+
+class FullStore(NamedTuple):
+    url: str
+    cause: str
+    free_space: Callable[[], object]
+
+
+@pytest.fixture
+def checkpoint_limit(agents) -> FullStore:
+    agent = agents(EMBEDDED_CHECKPOINT_MEMORY=1).start()
+    checkpoints.store(agent, {f"default/{i:04}": "x" * 813 for i in range(1024)})  # 1 KiB each
+    assert "checkpoints have reached their limit" in Electctl(agent).run("doctor")[1]
+    return FullStore(agent.url, "too many checkpoints", lambda: checkpoints.delete(agent, "default/0000"))
+
+
+@pytest.fixture
+def embedded_disk(agents) -> FullStore:
+    agent = agents().start()
+    assert campaign(agent, "first", "a", 15000)[1]["elected"]
+    _, hard = resource.prlimit(agent.pid, resource.RLIMIT_FSIZE)
+    resource.prlimit(agent.pid, resource.RLIMIT_FSIZE, (0, hard))
+    return FullStore(agent.url, "", lambda: resource.prlimit(agent.pid, resource.RLIMIT_FSIZE, (hard, hard)))
+
+
+@pytest.fixture
+def postgres_disk(request, agents) -> FullStore:
+    server = postgres_for(request)
+    agent = agents(DRIVER=None, EMBEDDED_PATH=None, STORE=server.url()).start()
+    assert campaign(agent, "first", "a", 15000)[1]["elected"]
+    agent.stop()
+    server.sql(FAIL_RECORD_WRITES)
+    return FullStore(server.url(), "No space left", lambda: server.sql("DROP TRIGGER full_disk ON ela_records"))
+
+
+@pytest.fixture(params=["checkpoint_limit", "embedded_disk", pytest.param("postgres_disk", marks=pytest.mark.thorough)])
+def store(request, clock) -> FullStore:
+    return request.getfixturevalue(request.param)
+
+
+def destination(store: FullStore) -> str:
+    return f"--host={store.url}" if store.url.startswith("http:") else f"--store={store.url}"
+
+
+@pytest.mark.parametrize("options", [
+    [], *(pytest.param(more, marks=pytest.mark.thorough) for more in (["--restart"], ["--attempts=1"], ["--attempts=1", "--restart"]))], ids=" ".join)
+def test_a_job_starts_only_when_the_store_has_space_for_its_record(job, store, clock, options) -> None:  # noqa: F811
+    def start():
+        return job(destination(store), *JOB, *options, command=WORK, env={"ELECTCTL_HOST": ""})
+
+    for _ in range(2):
+        run = start()
+        assert run.ended_within(60) == UNAVAILABLE, run.output
+        assert "cannot record the attempt" in run.output and store.cause in run.output
+    assert read("work") == ""
+    store.free_space()
+    for _ in range(2):
+        assert start().ended_within(60) == 0
+    assert read("work") == "x"
+
+
+def test_a_rate_limit_does_not_drop_a_run_that_cannot_wait(agents, clock) -> None:
+    agent = agents(LIMIT_CALLER_RATE=2).start()
+    run = Run(agent, "--once-per=1d", "--wait=0", command=WORK, term="10m")
+    assert run.ended_within(60) == 0 and read("work") == "x", run.output
