@@ -73,6 +73,7 @@ electctl_lib = static_library(
     'run/ending.c',
     'run/frontend.c',
     'run/health.c',
+    'run/input.c',
     'run/leadership.c',
     'run/once_per.c',
     'run/plan.c',

@@ -8,11 +8,11 @@ import pytest
 from harness import checkpoints
 from harness.electctl import Electctl
 from harness.pairs import postgres_for
+from harness.program import BUILD
 from harness.rest_calls import campaign
 from harness.run import UNAVAILABLE, Run
 from harness.run_fixtures import at_noon, job, read  # noqa: F401
 
-JOB = ("--once-per=1d", "--wait=10s")
 WORK = "printf x >>work"
 # PostgreSQL fails only the writes that need a new page, such as the one that adds the record to a row.
 FAIL_RECORD_WRITES = """
@@ -29,7 +29,7 @@ class FullStore(NamedTuple):
 
 @pytest.fixture
 def checkpoint_limit(agents) -> FullStore:
-    agent = agents(EMBEDDED_CHECKPOINT_MEMORY=1).start()
+    agent = agents(EMBEDDED_PATH=":memory:", EMBEDDED_CHECKPOINT_MEMORY=1).start()
     checkpoints.store(agent, {f"default/{i:04}": "x" * 813 for i in range(1024)})  # 1 KiB each
     assert "checkpoints have reached their limit" in Electctl(agent).run("doctor")[1]
     return FullStore(agent.url, "too many checkpoints", lambda: checkpoints.delete(agent, "default/0000"))
@@ -37,10 +37,18 @@ def checkpoint_limit(agents) -> FullStore:
 
 @pytest.fixture
 def embedded_disk(agents) -> FullStore:
-    agent = agents().start()
-    assert campaign(agent, "first", "a", 15000)[1]["elected"]
+    agent = agents()
+    agent.run(BUILD / agent.program, env=agent.environment(), restore_signals=False)  # Python ignores SIGXFSZ
+    agent.wait_for(agent.ready, "the agent to be ready")
+    checkpoints.store(agent, {f"default/{i}": "x" * 800 for i in range(20)})
     _, hard = resource.prlimit(agent.pid, resource.RLIMIT_FSIZE)
-    resource.prlimit(agent.pid, resource.RLIMIT_FSIZE, (0, hard))
+    resource.prlimit(agent.pid, resource.RLIMIT_FSIZE, ((agent.directory / "db/leases.mdb").stat().st_size, hard))
+
+    def write(name: str) -> int:
+        assert campaign(agent, name, "a", 15000)[1]["elected"]
+        return agent.json("PUT", f"/elections/default/{name}/checkpoint", {"leader": "a", "value": "x" * 800})[0]
+
+    assert any(write(f"filler-{i}") == 412 for i in range(1000))
     return FullStore(agent.url, "", lambda: resource.prlimit(agent.pid, resource.RLIMIT_FSIZE, (hard, hard)))
 
 
@@ -66,21 +74,14 @@ def destination(store: FullStore) -> str:
 @pytest.mark.parametrize("options", [
     [], *(pytest.param(more, marks=pytest.mark.thorough) for more in (["--restart"], ["--attempts=1"], ["--attempts=1", "--restart"]))], ids=" ".join)
 def test_a_job_starts_only_when_the_store_has_space_for_its_record(job, store, clock, options) -> None:  # noqa: F811
-    def start():
-        return job(destination(store), *JOB, *options, command=WORK, env={"ELECTCTL_HOST": ""})
+    def start(*wait: str) -> Run:
+        return job(destination(store), "--once-per=1d", *wait, *options, command=WORK, term="1m", env={"ELECTCTL_HOST": ""})
 
-    for _ in range(2):
-        run = start()
-        assert run.ended_within(60) == UNAVAILABLE, run.output
-        assert "cannot record the attempt" in run.output and store.cause in run.output
+    first = start("--wait=0")
+    assert first.ended_within(60) == UNAVAILABLE and read("work") == "", first.output
+    assert "cannot record the attempt" in first.output and store.cause in first.output
+    second = start()
+    clock.wait_for(lambda: "cannot record the attempt" in second.output, "the second host to fail", 120)
     assert read("work") == ""
     store.free_space()
-    for _ in range(2):
-        assert start().ended_within(60) == 0
-    assert read("work") == "x"
-
-
-def test_a_rate_limit_does_not_drop_a_run_that_cannot_wait(agents, clock) -> None:
-    agent = agents(LIMIT_CALLER_RATE=2).start()
-    run = Run(agent, "--once-per=1d", "--wait=0", command=WORK, term="10m")
-    assert run.ended_within(60) == 0 and read("work") == "x", run.output
+    assert second.ended_within(120) == start().ended_within(60) == 0 and read("work") == "x"

@@ -23,6 +23,7 @@
 
 #include "base/clock.h"
 #include "electctl/run/deadlines.h"
+#include "electctl/run/input.h"
 #include "electctl/run/plan.h"
 #include "election.h"
 
@@ -101,6 +102,7 @@ struct run_state {
      */
     int spawn_error;
     struct deadlines deadlines;
+    struct run_input input;
     struct shared_state *shared;
     sigset_t mask; /* signal mask at startup, restored in the command */
     int nice;      /* nice value at startup, restored in the command */

@@ -90,6 +90,7 @@ static _Noreturn void exec_child(const struct spawn *spawn, pid_t parent, int er
         _exit(SPAWN_NOT_EXECUTABLE); /* the parent died before PR_SET_PDEATHSIG took effect */
     }
     (void)setpriority(PRIO_PROCESS, 0, spawn->nice);
+    (void)dup2(spawn->input, STDIN_FILENO);
     if (spawn->quiet) {
         redirect_to_null();
     }

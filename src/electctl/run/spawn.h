@@ -22,6 +22,7 @@ struct spawn {
      * inherit it.
      */
     int nice;
+    int input;  /* the descriptor that becomes standard input */
     bool quiet; /* redirect standard input and output to /dev/null */
     /*
      * Optional output. spawn_start() stores SPAWN_STARTING here before the fork. The child stores its process

@@ -27,7 +27,7 @@ struct wait {
     bool record_failed; /* a failure to read or write the job's record has been reported */
     bool is_paused;     /* the job is paused, so this process does not campaign */
     bool store_reported;
-    bool is_start_unrecorded; /* the last write of a start has failed */
+    bool is_start_unrecorded;    /* the last write of a start has failed */
     enum election_block blocked; /* why no leader could be elected at the last check */
 };
 

@@ -13,6 +13,7 @@ foreach path : [
   'run/test_cron',
   'run/test_deadlines',
   'run/test_ending',
+  'run/test_input',
   'run/test_once_per',
   'run/test_plan',
   'run/test_spawn',

@@ -1,0 +1,261 @@
+#include "electctl/run/input.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+
+/* The relay's pipe holds one write, so that the kernel reports when the command has read all of it. */
+#define CHUNK_BYTES     PIPE_BUF
+#define SAVED_BYTES_MAX ((size_t)16 << 20)
+
+static const char too_large[] = "the command has read more than 16 MiB from a pipe or socket";
+static const char no_relay[] = "cannot create a pipe for it";
+
+static void close_fd(int *fd)
+{
+    if (*fd >= 0) {
+        (void)close(*fd);
+    }
+    *fd = -1;
+}
+
+/* --- choosing a method --- */
+
+static int socket_option(int fd, int name)
+{
+    int value = 0;
+    (void)getsockopt(fd, SOL_SOCKET, name, &value, &(socklen_t){sizeof value});
+    return value;
+}
+
+static enum input_method choose_method(int fd, mode_t mode)
+{
+    if (S_ISREG(mode) || S_ISBLK(mode)) {
+        return INPUT_REWIND;
+    }
+    if (S_ISFIFO(mode)) {
+        return INPUT_RELAY;
+    }
+    if (!S_ISSOCK(mode) || socket_option(fd, SO_ACCEPTCONN) != 0) {
+        return INPUT_INHERIT;
+    }
+    /* A pipe would lose the boundaries of messages. */
+    return socket_option(fd, SO_TYPE) == SOCK_STREAM ? INPUT_RELAY : INPUT_UNREPEATABLE;
+}
+
+void input_init(struct run_input *input, int source, bool may_restart)
+{
+    struct stat file;
+    *input = (struct run_input){.source = source,
+                                .fd = source,
+                                .event_fd = -1,
+                                .writer = -1,
+                                .scratch = {-1, -1},
+                                .holder = {-1, -1}};
+    if (!may_restart || fstat(source, &file) != 0) {
+        return;
+    }
+    input->method = choose_method(source, file.st_mode);
+    input->is_socket = S_ISSOCK(file.st_mode);
+    if (input->method == INPUT_REWIND) {
+        input->start = lseek(source, 0, SEEK_CUR);
+    } else if (input->method == INPUT_UNREPEATABLE) {
+        input->problem = "it is a socket for messages";
+    } else if (input->method == INPUT_RELAY &&
+               socketpair(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, input->holder) != 0) {
+        input->problem = no_relay;
+    }
+}
+
+/* --- the pipe of one attempt --- */
+
+/* A descriptor in an unread message stays open for as long as any process has the receiving socket. */
+static bool hold_writer(const struct run_input *input)
+{
+    union {
+        struct cmsghdr header;
+        char bytes[CMSG_SPACE(sizeof(int))];
+    } control = {.bytes = {0}};
+    control.header = (struct cmsghdr){
+        .cmsg_len = CMSG_LEN(sizeof(int)), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
+    memcpy(CMSG_DATA(&control.header), &input->writer, sizeof(int));
+    struct msghdr message = {.msg_iov = &(struct iovec){&(char){0}, 1},
+                             .msg_iovlen = 1,
+                             .msg_control = &control,
+                             .msg_controllen = sizeof control};
+    return sendmsg(input->holder[0], &message, 0) == 1;
+}
+
+static void close_writer(struct run_input *input)
+{
+    if (input->writer >= 0) {
+        (void)recv(input->holder[1], &(char){0}, 1, 0); /* discards the copy */
+        close_fd(&input->writer);
+    }
+}
+
+static void close_pipe(struct run_input *input)
+{
+    close_writer(input);
+    if (input->fd != input->source) {
+        (void)close(input->fd);
+        input->fd = input->source;
+    }
+}
+
+/* Edge-triggered, because the source stays readable until the command has read its bytes. */
+static bool watch(const struct run_input *input, int fd, uint32_t events)
+{
+    return epoll_ctl(input->event_fd, EPOLL_CTL_ADD, fd, &(struct epoll_event){.events = events | EPOLLET}) ==
+           0;
+}
+
+static bool open_pipe(struct run_input *input)
+{
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return false;
+    }
+    input->fd = ends[0];
+    input->writer = ends[1];
+    input->replayed = 0;
+    if (fcntl(input->writer, F_SETFL, O_NONBLOCK) != 0 ||
+        fcntl(input->writer, F_SETPIPE_SZ, CHUNK_BYTES) < 0 || !watch(input, input->writer, EPOLLOUT) ||
+        !hold_writer(input)) {
+        close_pipe(input);
+        return false;
+    }
+    return true;
+}
+
+static size_t unread_bytes(const struct run_input *input)
+{
+    int n = 0;
+    (void)ioctl(input->fd, FIONREAD, &n);
+    return (size_t)n;
+}
+
+/* --- relaying --- */
+
+/* Like read(), but never blocks. O_NONBLOCK would also affect the other processes that have the source. */
+static ssize_t read_source(const struct run_input *input, char *out, size_t n, bool consumes)
+{
+    if (input->is_socket) {
+        return recv(input->source, out, n, consumes ? MSG_DONTWAIT : MSG_DONTWAIT | MSG_PEEK);
+    }
+    ssize_t copied = consumes ? splice(input->source, NULL, input->scratch[1], NULL, n, SPLICE_F_NONBLOCK)
+                              : tee(input->source, input->scratch[1], n, SPLICE_F_NONBLOCK);
+    return copied > 0 ? read(input->scratch[0], out, (size_t)copied) : copied;
+}
+
+/* Moves the `n` offered bytes that the command has read from the source to input->saved. */
+static void consume(struct run_input *input, size_t n)
+{
+    char chunk[CHUNK_BYTES];
+    input->offered = 0;
+    if (n == 0) {
+        return;
+    }
+    input->was_read = true;
+    if (read_source(input, chunk, n, true) != (ssize_t)n) {
+        input->problem = "another process has read from it";
+    } else if (input->saved.n + n > SAVED_BYTES_MAX) {
+        input->problem = too_large;
+    }
+    if (input->problem == NULL) {
+        buf_add(&input->saved, chunk, n);
+    } else {
+        buf_fini(&input->saved);
+    }
+    input->replayed = input->saved.n;
+}
+
+/* The pipe is empty, so the write is complete or fails. Returns the number of bytes written. */
+static size_t give(const struct run_input *input, const char *bytes, size_t n)
+{
+    ssize_t written = write(input->writer, bytes, n < CHUNK_BYTES ? n : CHUNK_BYTES);
+    return written > 0 ? (size_t)written : 0;
+}
+
+bool input_relay(struct run_input *input)
+{
+    struct epoll_event events[2];
+    char chunk[CHUNK_BYTES];
+    if (input->event_fd < 0) {
+        return true;
+    }
+    (void)epoll_wait(input->event_fd, events, ARRAY_LENGTH(events), 0);
+    if (input->writer < 0 || unread_bytes(input) > 0) {
+        return true;
+    }
+    consume(input, input->offered);
+    if (input->replayed < input->saved.n) {
+        input->replayed += give(input, input->saved.p + input->replayed, input->saved.n - input->replayed);
+        return true;
+    }
+    ssize_t n = read_source(input, chunk, sizeof chunk, false);
+    if (n > 0) {
+        input->offered = give(input, chunk, (size_t)n);
+    } else if (n < 0 && errno == EAGAIN) {
+        return true;
+    } else if (n < 0 && input->was_read) {
+        /* A pipe cannot pass on the error, and closing it would report the input as complete. */
+        input->problem = "its connection has failed";
+        close_fd(&input->event_fd);
+        return false;
+    } else {
+        close_writer(input);
+    }
+    return true;
+}
+
+/* --- attempts --- */
+
+void input_begin(struct run_input *input)
+{
+    if (input->method != INPUT_RELAY || input->problem != NULL) {
+        return;
+    }
+    input->event_fd = epoll_create1(EPOLL_CLOEXEC);
+    if (!watch(input, input->source, EPOLLIN) || pipe2(input->scratch, O_CLOEXEC | O_NONBLOCK) != 0 ||
+        !open_pipe(input)) {
+        input->problem = no_relay;
+    }
+}
+
+void input_end(struct run_input *input)
+{
+    size_t unread = input->offered > 0 ? unread_bytes(input) : 0;
+    consume(input, unread < input->offered ? input->offered - unread : 0);
+    close_pipe(input);
+}
+
+bool input_repeat(struct run_input *input)
+{
+    if (input->method == INPUT_REWIND && lseek(input->source, input->start, SEEK_SET) < 0) {
+        input->problem = "the file cannot be rewound";
+    } else if (input->method == INPUT_RELAY && input->problem == NULL && !open_pipe(input)) {
+        input->problem = no_relay;
+    }
+    return input->problem == NULL;
+}
+
+void input_fini(struct run_input *input)
+{
+    close_fd(&input->event_fd);
+    close_fd(&input->writer);
+    close_pipe(input);
+    for (int i = 0; i < 2; i++) {
+        close_fd(&input->scratch[i]);
+        close_fd(&input->holder[i]);
+    }
+    buf_fini(&input->saved);
+}
