@@ -31,7 +31,6 @@ class FullStore(NamedTuple):
 def checkpoint_limit(agents) -> FullStore:
     agent = agents(EMBEDDED_PATH=":memory:", EMBEDDED_CHECKPOINT_MEMORY=1).start()
     checkpoints.store(agent, {f"default/{i:04}": "x" * 813 for i in range(1024)})  # 1 KiB each
-    assert "checkpoints have reached their limit" in Electctl(agent).run("doctor")[1]
     return FullStore(agent.url, "too many checkpoints", lambda: checkpoints.delete(agent, "default/0000"))
 
 
@@ -85,3 +84,7 @@ def test_a_job_starts_only_when_the_store_has_space_for_its_record(job, store, c
     assert read("work") == ""
     store.free_space()
     assert second.ended_within(120) == start().ended_within(60) == 0 and read("work") == "x"
+
+
+def test_doctor_reports_the_checkpoint_limit(checkpoint_limit: FullStore) -> None:
+    assert "checkpoints have reached their limit" in Electctl().run("doctor", destination(checkpoint_limit))[1]

@@ -1,4 +1,5 @@
 """A retry of `electctl run --restart` gets the input of the first attempt, or does not start."""
+import filecmp
 import os
 import pathlib
 import signal
@@ -98,9 +99,9 @@ def test_the_input_of_a_surrounding_loop_is_not_consumed(bash, producer: str) ->
 
 
 def test_a_job_is_not_restarted_after_reading_more_than_can_be_saved(bash) -> None:
-    status, output = bash(f"head -c {LIMIT + 1} /dev/zero | {RUN}")
+    status, output = bash(f"seq 3000000 | tee input | {RUN}")
     assert status == 42 and "not restarting" in output and "redirect it from a file" in output
-    assert os.path.getsize("first") == LIMIT + 1 and not os.path.exists("retry")
+    assert os.path.getsize("input") > LIMIT and filecmp.cmp("input", "first", shallow=False) and not os.path.exists("retry")
 
 
 def test_a_service_continues_to_read_where_it_stopped(job, clock) -> None:  # noqa: F811

@@ -14,6 +14,7 @@
 
 /* The relay's pipe holds one write, so that the kernel reports when the command has read all of it. */
 #define CHUNK_BYTES     PIPE_BUF
+#define BULK_BYTES      (256 << 10)
 #define SAVED_BYTES_MAX ((size_t)16 << 20)
 
 static const char too_large[] = "the command has read more than 16 MiB from a pipe or socket";
@@ -112,10 +113,9 @@ static void close_pipe(struct run_input *input)
 }
 
 /* Edge-triggered, because the source stays readable until the command has read its bytes. */
-static bool watch(const struct run_input *input, int fd, uint32_t events)
+static bool watch(const struct run_input *input, int operation, int fd, uint32_t events)
 {
-    return epoll_ctl(input->event_fd, EPOLL_CTL_ADD, fd, &(struct epoll_event){.events = events | EPOLLET}) ==
-           0;
+    return epoll_ctl(input->event_fd, operation, fd, &(struct epoll_event){.events = events | EPOLLET}) == 0;
 }
 
 static bool open_pipe(struct run_input *input)
@@ -128,8 +128,8 @@ static bool open_pipe(struct run_input *input)
     input->writer = ends[1];
     input->replayed = 0;
     if (fcntl(input->writer, F_SETFL, O_NONBLOCK) != 0 ||
-        fcntl(input->writer, F_SETPIPE_SZ, CHUNK_BYTES) < 0 || !watch(input, input->writer, EPOLLOUT) ||
-        !hold_writer(input)) {
+        fcntl(input->writer, F_SETPIPE_SZ, CHUNK_BYTES) < 0 ||
+        !watch(input, EPOLL_CTL_ADD, input->writer, EPOLLOUT) || !hold_writer(input)) {
         close_pipe(input);
         return false;
     }
@@ -185,6 +185,27 @@ static size_t give(const struct run_input *input, const char *bytes, size_t n)
     return written > 0 ? (size_t)written : 0;
 }
 
+/*
+ * Once nothing is saved, speed matters more than an exact position in the source. A socket cannot be spliced without
+ * blocking.
+ */
+static bool is_bulk(const struct run_input *input)
+{
+    return input->problem != NULL && !input->is_socket;
+}
+
+static void relay_in_bulk(struct run_input *input)
+{
+    (void)fcntl(input->writer, F_SETPIPE_SZ, BULK_BYTES);
+    ssize_t n = splice(input->source, NULL, input->writer, NULL, BULK_BYTES, SPLICE_F_NONBLOCK);
+    if (n == 0) {
+        close_writer(input);
+    } else if (n > 0) {
+        (void)watch(input, EPOLL_CTL_MOD, input->writer,
+                    EPOLLOUT); /* causes an event if the pipe still has space */
+    }
+}
+
 bool input_relay(struct run_input *input)
 {
     struct epoll_event events[2];
@@ -193,10 +214,14 @@ bool input_relay(struct run_input *input)
         return true;
     }
     (void)epoll_wait(input->event_fd, events, ARRAY_LENGTH(events), 0);
-    if (input->writer < 0 || unread_bytes(input) > 0) {
+    if (input->writer < 0 || (!is_bulk(input) && unread_bytes(input) > 0)) {
         return true;
     }
     consume(input, input->offered);
+    if (is_bulk(input)) {
+        relay_in_bulk(input);
+        return true;
+    }
     if (input->replayed < input->saved.n) {
         input->replayed += give(input, input->saved.p + input->replayed, input->saved.n - input->replayed);
         return true;
@@ -225,8 +250,8 @@ void input_begin(struct run_input *input)
         return;
     }
     input->event_fd = epoll_create1(EPOLL_CLOEXEC);
-    if (!watch(input, input->source, EPOLLIN) || pipe2(input->scratch, O_CLOEXEC | O_NONBLOCK) != 0 ||
-        !open_pipe(input)) {
+    if (!watch(input, EPOLL_CTL_ADD, input->source, EPOLLIN) ||
+        pipe2(input->scratch, O_CLOEXEC | O_NONBLOCK) != 0 || !open_pipe(input)) {
         input->problem = no_relay;
     }
 }
