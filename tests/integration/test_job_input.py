@@ -30,8 +30,13 @@ def store(agents, clock):
 def bash(store, clock):
     """Runs a script, and returns its exit status and its output."""
     def run(script: str) -> tuple[int, str]:
-        shell = Program().run("bash", "-c", script, env={**environment(store), "ELECTCTL": ELECTCTL, "COPY": COPY, "FAIL_ONCE": FAIL_ONCE})
-        clock.wait_for(lambda: not shell.running(), "the script", 120)
+        env = {**environment(store), "ELECTCTL": ELECTCTL, "COPY": COPY, "FAIL_ONCE": FAIL_ONCE}
+        shell = Program().run("bash", "-c", script, env=env, start_new_session=True)
+        try:
+            clock.wait_for(lambda: not shell.running(), "the script", 120)
+        finally:
+            if shell.running():  # electctl would retry for the rest of the day
+                os.killpg(shell.pid, signal.SIGTERM)
         return shell.ended(), shell.output
 
     return run
