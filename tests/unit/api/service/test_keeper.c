@@ -478,6 +478,7 @@ static void a_drain_moves_the_run_after_its_timeout(void **state)
             pass_ms(STEP_MS);
         }
         assert_string_equal(leader(), "b");
+        ask_store(OP_RESIGN, "b", ""); /* As in a step-down. */
         if (crashes) {
             fixture_restart(rig.fx, make_private);
         }
