@@ -3,12 +3,15 @@ import dataclasses
 import datetime
 import itertools
 import math
+from collections.abc import Callable, Iterator
 
 from job_chaos_plan import TERM_S
 
 # A lease is renewed after a third of the term, so a shorter interruption cannot end it, even with a retry.
 HARMLESS_S = TERM_S / 3
-ISOLATING = ("partition", "freeze")
+# The faults that can cost one replica its lease, by setup. Under `exec`, a partition separates its agent from the store.
+ISOLATING = {"shared": ("partition", "freeze", "stall"), "exec": ("partition",)}
+REPORT_DELAY_S = 0.25  # the events of two processes can arrive out of order by this much
 
 
 @dataclasses.dataclass(eq=False)
@@ -63,6 +66,7 @@ class History:
     writes: list = dataclasses.field(default_factory=list)
     cancellations: list = dataclasses.field(default_factory=list)
     outputs: list = dataclasses.field(default_factory=list)  # of the commands
+    setup: str = "shared"
 
 
 def seconds(timestamp):
@@ -77,6 +81,13 @@ def can_end_a_lease(fault):
     return fault.name == "outage" or fault.ended - fault.began > HARMLESS_S  # even a short crash is followed by a hold-off
 
 
+def machine_delay(history: History, stalled: Callable[[float, float], float], begin: float, end: float) -> float:
+    """An agent renews continually, so its delays add up only within a term."""
+    if history.setup == "shared":
+        return stalled(begin, end)
+    return max(stalled(begin + n, min(begin + n + TERM_S, end)) for n in range(max(1, math.ceil(end - begin))))
+
+
 def may_repeat(history, run, repeat, stalled):
     """Whether a documented limit allows `repeat` to start although `run` completes."""
     def has_fault(names, until):
@@ -89,16 +100,40 @@ def may_repeat(history, run, repeat, stalled):
         return False
     has_died = not run.process.could_store and run.process.ended < repeat.started
     was_canceled = any(one.job == run.job and run.started - HARMLESS_S < one.sent < run.ended for one in history.cancellations)
-    could_notice = run.obeys and (was_canceled or has_fault((*ISOLATING, "outage"), run.ended))
-    return has_died or could_notice or has_fault(ISOLATING, repeat.started) or stalled(run.started, repeat.started) > HARMLESS_S
+    isolating = ISOLATING[history.setup]
+    could_notice = run.obeys and (was_canceled or has_fault((*isolating, "outage"), run.ended))
+    return has_died or could_notice or has_fault(isolating, repeat.started) or machine_delay(history, stalled, run.started, repeat.started) > HARMLESS_S
 
 
 def repeated_runs(history, stalled):
-    """`stalled(begin, end)` returns for how long the machine has kept a process from running, which is like a freeze."""
+    """`stalled(begin, end)` returns for how long the machine has kept a process from running. Under `exec`, it omits the replicas."""
     for first, second in itertools.combinations([run for run in history.runs if run.completed], 2):
         if (first.job, first.at) == (second.job, second.at):
             if not may_repeat(history, first, second, stalled) and not may_repeat(history, second, first, lambda *_: 0):
                 yield f"completed twice: {first}, and on {second.process.host}"
+
+
+def stored_start(history: History, run: Run) -> float:
+    """A stalled process reports its start long after it has stored the attempt."""
+    return max((write.sent for write in history.writes if write.job == run.job and write.attempt.get("result") == "running"
+                and is_attempt_of(run, write.attempt) and write.sent <= run.started), default=run.started)
+
+
+def runs_beside_a_living_runner(history: History, stalled: Callable[[float, float], float]) -> Iterator[str]:
+    """Under `exec`, a run keeps its job while its process is alive and its agent reaches the store. No job of a round has a timeout."""
+    def may_lose_its_job(run: Run, begin: float, end: float) -> bool:
+        is_partitioned = any(fault.name in ISOLATING["exec"] and fault.process is run.process and can_end_a_lease(fault)
+                             and fault.began < end and fault.ended > begin - HARMLESS_S for fault in history.faults)
+        is_canceled = any(one.job == run.job and begin - HARMLESS_S < one.sent < end for one in history.cancellations)
+        return is_partitioned or is_canceled or machine_delay(history, stalled, begin, end) > HARMLESS_S
+
+    if history.setup != "exec":
+        return
+    starts = sorted(((stored_start(history, run), run) for run in history.runs), key=lambda pair: pair[0])
+    for (begin, first), (_, second) in itertools.combinations(starts, 2):
+        overlap = min(first.ended, first.process.ended) - second.started
+        if first.job == second.job and overlap > REPORT_DELAY_S and not may_lose_its_job(first, begin, second.started):
+            yield f"started beside a living runner: {second}, during {first}"
 
 
 def may_be_blocked(history, job, attempt, holder, processes, max_runs):
@@ -149,5 +184,5 @@ def false_successes(history):
 
 def violations(history, stalled):
     """The round itself checks that each job runs again, because it must wait for that."""
-    return list(dict.fromkeys([*repeated_runs(history, stalled), *runs_during_a_pause(history), *runs_after_a_cancellation(history, stalled),
-                               *doubled_retries(history), *false_successes(history)]))
+    return list(dict.fromkeys([*repeated_runs(history, stalled), *runs_beside_a_living_runner(history, stalled), *runs_during_a_pause(history),
+                               *runs_after_a_cancellation(history, stalled), *doubled_retries(history), *false_successes(history)]))

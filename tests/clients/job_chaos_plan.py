@@ -4,8 +4,10 @@ import random
 
 TERM_S = 3
 VARIANTS = ("python", "asyncio", "typescript", "go", "java")
+SETUPS = {"shared": {"memory": 4, "postgres": 1}, "exec": {"redis": 2, "postgres": 1}}  # the weights of their stores
 # Each name is a method of job_chaos_round.Round, and has a weight.
-FAULTS = {"partition": 4, "freeze": 3, "outage": 4, "kill": 1, "terminate": 1}
+FAULTS = {"partition": 4, "freeze": 3, "stall": 3, "outage": 4, "kill": 1, "terminate": 1}
+EXEC_FAULTS = {"freeze": 6, "stall": 6}  # overrides these weights, because only a private agent protects against them
 COMMANDS = {"pause": 2, "cancel": 3, "cancel_all": 1, "resume": 1, "retry": 3}
 
 
@@ -38,10 +40,11 @@ def pick(rng, weights):
 class Plan:
     """Each episode is the time of a job, and then one fault or two in a row. Commands can run beside them."""
 
-    def __init__(self, seed, episodes=2, variants=VARIANTS):
+    def __init__(self, seed, episodes=2, variants=VARIANTS, setups=tuple(SETUPS)):
         rng = random.Random(seed)
         self.seed = seed
-        self.store = pick(rng, {"memory": 4, "postgres": 1})
+        self.setup = list(setups)[int(rng.random() * len(setups))]  # one draw, so that a seed keeps its plan with fewer setups
+        self.store = pick(rng, SETUPS[self.setup])
         self.max_runs = rng.choice([None, 1, 1, 2, 3])
         self.replicas = {name: rng.choice(variants) for name in "abc"[:rng.choice([2, 2, 3])]}
         self.jobs = [Job(f"every-{n}s", rng.choice(["obeys", "ignores"]), interval=n) for n in (1, 2)]
@@ -51,7 +54,7 @@ class Plan:
             self.jobs.append(Job(f"once-{episode}", rng.choice(["obeys", "ignores", "ignores"]), once_at=start))
             at = start + rng.uniform(0.3, 1.5)
             for _ in range(rng.choice([1, 2])):
-                name = pick(rng, FAULTS)
+                name = pick(rng, FAULTS | EXEC_FAULTS if self.setup == "exec" else FAULTS)
                 is_short = name in ("kill", "terminate") or rng.random() < 0.1
                 seconds = rng.uniform(0.1, 0.4) if is_short else TERM_S + rng.uniform(0.5, 4)
                 self.faults.append(Step(round(at, 2), name, round(seconds, 2), rng.getrandbits(32)))
@@ -69,5 +72,5 @@ class Plan:
         return Behavior(pick(rng, {"return": 65, "fail": 10, "defer": 5, "hang": 20}), rng.choice([0.5, 2, 4, 9] if number == 0 else [0.1, 1, 3]))
 
     def __str__(self):
-        head = f"seed {self.seed}: store {self.store}, max_runs {self.max_runs}, replicas {self.replicas}"
+        head = f"seed {self.seed}: setup {self.setup}, store {self.store}, max_runs {self.max_runs}, replicas {self.replicas}"
         return "\n".join(map(str, [head, *self.jobs, *self.faults, *self.commands]))

@@ -1,4 +1,7 @@
-"""Carries out a plan of the random test of Jobs: real replicas, each behind a proxy of its own, one agent and its store."""
+"""Carries out a plan of the random test of Jobs: real replicas, each behind a proxy of its own, one agent and its store.
+
+Under `exec`, each proxy leads to the replica's private agent instead, and the shared agent serves only the commands and the test.
+"""
 import collections
 import contextlib
 import itertools
@@ -17,6 +20,8 @@ from harness import stalls
 from harness.agent import Agent
 from harness.postgres import Postgres
 from harness.program import BUILD, Program, exits
+from harness.redis import Server
+from job_chaos_agents import PrivateAgent, StoreLink
 from job_chaos_checks import Fault, History, Process, Run, Write
 from job_chaos_plan import TERM_S
 from job_scenario import job_of, lease, stored, timestamp
@@ -66,7 +71,13 @@ class Replica(job_programs.Replica):
     def __init__(self, owner, host):
         self.owner, self.state, self.lock = owner, Process(host), threading.Lock()
         self.current = {}  # the run in progress, by job
-        super().__init__(owner.commands[host], owner.links[host].url, name=host, term=TERM_S * 1000, max_runs=owner.plan.max_runs)
+        link, store = owner.links[host], owner.store_links.get(host)
+        self.agent = store and PrivateAgent(store.url, link.url)
+        command = [*(self.agent.prefix if self.agent else []), *owner.commands[host]]
+        super().__init__(command, link.url, name=host, term=TERM_S * 1000, max_runs=owner.plan.max_runs)
+        if self.agent:
+            self.agent.http_port = self.wait_for(lambda: self.all("private"), "the private agent", 30)[0]["port"]
+            link.agent = self.agent
 
     def hear(self, line):
         count = len(self.events)
@@ -92,8 +103,9 @@ class Round:
         self.plan, self.directory = plan, directory
         self.commands = {host: command(variant) for host, variant in plan.replicas.items()}
         self.jobs = {job.name: job for job in plan.jobs}
-        self.history, self.notes, self.found = History(), [], []
+        self.history, self.notes, self.found = History(setup=plan.setup), [], []
         self.replicas, self.links, self.starts = {}, {}, collections.Counter()
+        self.store_links = {}  # under `exec`, by host
         self.cleanup = contextlib.ExitStack()
         self.zero = time.time()
 
@@ -108,6 +120,9 @@ class Round:
             operator.join()
             self.await_recovery()
             self.found += [f"{host} has exited" for host, replica in self.replicas.items() if not replica.running()]
+            for replica in self.replicas.values():  # all at once, because a private agent outlives its replica by a second
+                replica.state.ended = time.time()
+                replica.signal(signal.SIGKILL)
         for link in self.links.values():
             self.found += fault_proxy.violations(link.requests) if link.client != "electctl" else []
         self.found += checks.violations(self.history, self.stalled)
@@ -124,19 +139,35 @@ class Round:
         offset = stalls.now() - time.time()
         return self.stalls.between(begin + offset, end + offset)
 
+    def renewing_processes(self) -> dict[str, int]:
+        """The processes whose delay can end a lease."""
+        replicas = dict(self.replicas)
+        if self.plan.setup == "shared":
+            return {"test": os.getpid(), "agent": self.agent.pid, **{host: one.pid for host, one in replicas.items()}}
+        # The waits of the proxies' many threads would add up to an excuse in most rounds. A late sample still shows a delay of the test.
+        return {"agent": self.agent.pid, **{host: pid for host, one in replicas.items() if (pid := one.agent.pid())}}
+
     def set_up(self):
         self.database = self.cleanup.enter_context(Postgres()).start() if self.plan.store == "postgres" else None
-        self.agent = Agent(self.directory, **{"DRIVER": None, "STORE": self.database.url()} if self.database else {"DRIVER": "memory"})
+        server, url = self.database, self.database and self.database.url()
+        if self.plan.store == "redis":
+            server = Server(self.directory / "redis")
+            self.cleanup.callback(server.stop)
+            url = server.start().url
+        self.agent = Agent(self.directory, **{"DRIVER": None, "STORE": url} if url else {"DRIVER": "memory"})
         self.cleanup.callback(self.agent.stop)
         self.agent.start()
         for client in *self.plan.replicas, "electctl":
             self.links[client] = Link(self.agent, client, self.on_write)
             self.cleanup.callback(self.links[client].kill)
         for host in self.plan.replicas:
+            if self.plan.setup == "exec":
+                self.store_links[host] = StoreLink(server, url)
+                self.cleanup.callback(self.store_links[host].stop)
             self.launch(host)
         for replica in self.replicas.values():
             replica.expect("ready")
-        self.stalls = stalls.Stalls(lambda: {"test": os.getpid(), "agent": self.agent.pid, **{host: one.pid for host, one in self.replicas.items()}})
+        self.stalls = stalls.Stalls(self.renewing_processes)
         self.stalls.start()
         self.cleanup.callback(self.stalls.stop)
 
@@ -240,19 +271,37 @@ class Round:
 
     def partition(self, step, rng):
         replica, manner = self.target(rng), rng.choice([fault_proxy.hang, fault_proxy.disconnect])
+        link = (self.store_links or self.links)[replica.state.host]
         with self.fault(step, replica, manner.__name__):
-            self.links[replica.state.host].cut(manner)
+            link.cut(manner)
             self.break_connections(replica, rng)
             time.sleep(step.seconds)
-            self.links[replica.state.host].restore()
+            link.restore()
 
     def freeze(self, step, rng):
         replica = self.target(rng)
         with self.fault(step, replica):
             replica.pause()
             self.break_connections(replica, rng)
-            time.sleep(step.seconds)
+            self.wait_and_crash_agent(step, replica, rng)
             replica.go_on()
+
+    def stall(self, step, rng) -> None:
+        replica = self.target(rng)
+        with self.fault(step, replica):
+            replica.send(f"stall {round(step.seconds * 1000)}")
+            self.break_connections(replica, rng)
+            self.wait_and_crash_agent(step, replica, rng)
+            replica.expect("resumed")
+
+    def wait_and_crash_agent(self, step, replica: Replica, rng: random.Random) -> None:
+        """Sometimes a private agent is killed while its replica cannot run. The next agent must keep the replica's jobs."""
+        before = rng.uniform(0, step.seconds)
+        time.sleep(before)
+        if replica.agent and rng.random() < 0.25:
+            self.note(f"the agent of {replica.state.host} crashes")
+            replica.agent.crash()
+        time.sleep(step.seconds - before)
 
     def outage(self, step, rng):
         with self.fault(step):
@@ -263,10 +312,11 @@ class Round:
                 self.agent.wait_for(lambda: self.agent.json("GET", "/election/default/probe")[0] == 404, "the agent to reconnect")
                 return
             manner = rng.choice([fault_proxy.unavailable, fault_proxy.disconnect])
-            for link in self.links.values():
+            links = (self.links | self.store_links).values()
+            for link in links:
                 link.cut(manner)
             time.sleep(step.seconds)
-            for link in self.links.values():
+            for link in links:
                 link.restore()
 
     def kill(self, step, rng):

@@ -27,6 +27,8 @@ beginning with `ready`. SIGTERM closes the jobs and the election, and it then ex
     failures                                    failures {count}: the election's consecutive_failures
     constructed LIMIT ACTION                    like `step`, in the background and on a constructed lease
     skew OFFSET                                 change the option
+    stall DURATION                              keep the whole process from running its code, as a long computation can, but without
+                                                using the CPU. Only Node.js's other threads continue: resumed
     open                                        end the current and future actions `gate`, `deaf`, `unaware` and `fenced`
     end JOB ENDING                              end the job's current or next action `obeys` or `ignores`
 

@@ -9,9 +9,9 @@ import job_chaos_checks as checks
 from harness import sdk
 from harness.program import SEED
 from job_chaos_checks import Fault, History, Process, Run, Write
-from job_chaos_plan import COMMANDS, FAULTS, VARIANTS, Plan
+from job_chaos_plan import COMMANDS, FAULTS, SETUPS, TERM_S, VARIANTS, Plan
 from job_chaos_round import Round
-from job_scenario import timestamp
+from job_scenario import is_vacant, owed, timestamp
 
 A, B, KILLED = Process("a"), Process("b"), Process("a", ended=103, could_store=False)
 FIRST, SECOND = Run(A, "job", 100, False, 100, 102, completed=True), Run(B, "job", 100, False, 110, 111, completed=True)
@@ -28,23 +28,40 @@ def installed_variants():
 def is_short(plan):
     """A cancellation stops its job for 17 s, which only `make job-chaos` waits for."""
     cancels = any(step.name.startswith("cancel") for step in plan.commands)
-    return plan.store == "memory" and 4 < plan.faults[-1].at + plan.faults[-1].seconds < 7 and len(plan.commands) < 2 and not cancels
+    is_relevant = plan.setup == "shared" or any(step.name in ("freeze", "stall") for step in plan.faults)
+    return is_relevant and plan.store != "postgres" and 4 < plan.faults[-1].at + plan.faults[-1].seconds < 7 and len(plan.commands) < 2 and not cancels
 
 
 @pytest.mark.timed
 @pytest.mark.repetition
-def test_a_random_round_keeps_the_guarantees(tmp_path):
+@pytest.mark.parametrize("setup", SETUPS)
+def test_a_random_round_keeps_the_guarantees(tmp_path, setup):
     variants = list(installed_variants())
-    plans = (Plan(seed, episodes=1, variants=variants) for seed in range(SEED, SEED + 1000))
+    plans = (Plan(seed, episodes=1, variants=variants, setups=[setup]) for seed in range(SEED, SEED + 1000))
     one = Round(next(filter(is_short, plans)), tmp_path)
     assert not one.run(), one.report()
     assert one.history.runs and one.history.faults
+
+
+@pytest.mark.timed
+@pytest.mark.thorough
+@pytest.mark.parametrize("language", [variant for variant in VARIANTS if variant != "typescript"])
+def test_a_stall_keeps_the_library_from_renewing(rig, start, language: str) -> None:
+    """Otherwise a stall would test nothing. With a shared agent, Node.js renews on another thread."""
+    slot = owed(rig.agent)
+    replica = start("a", term=TERM_S * 1000).add("report", slot.schedule, "gate").supervise()
+    replica.expect("started")
+    replica.send("stall 600000")
+    replica.wait_for(lambda: is_vacant(rig.agent), "the lease to expire")
+    replica.kill()
 
 
 def test_a_seed_determines_its_plan_and_every_step_is_planned():
     assert str(Plan(1)) == str(Plan(1)) != str(Plan(2))
     names = {step.name for plan in map(Plan, range(50)) for step in plan.faults + plan.commands}
     assert names == {*FAULTS, *COMMANDS} and all(hasattr(Round, name) for name in names)
+    assert {plan.setup for plan in map(Plan, range(50))} == {*SETUPS}
+    assert str(Plan(1)) == str(Plan(1, setups=[Plan(1).setup]))
 
 
 def attempt(result, started=100):
@@ -66,6 +83,7 @@ def write(result, sent, accepted=True):
     ({"process": Process("a", ended=103)}, [], [], 0, False),
     ({}, [Fault("partition", A, 101, 105)], [], 0, True),
     ({}, [Fault("freeze", A, 101, 105)], [], 0, True),
+    ({}, [Fault("stall", A, 101, 105)], [], 0, True),
     ({}, [Fault("freeze", A, 101, 101.5)], [], 0, False),
     ({}, [Fault("freeze", A, 90, 95)], [], 0, False),
     ({}, [Fault("freeze", A, 112, 116)], [], 0, False),
@@ -77,6 +95,51 @@ def write(result, sent, accepted=True):
 def test_only_a_documented_limit_allows_a_repeat(changes, faults, writes, stall, is_allowed):
     history = History([dataclasses.replace(FIRST, **changes), SECOND], faults, writes)
     assert (list(checks.repeated_runs(history, lambda *_: stall)) == []) == is_allowed
+
+
+@pytest.mark.parametrize("obeys", [False, True])
+@pytest.mark.parametrize("fault, is_allowed", [("partition", True), ("freeze", False), ("stall", False)])
+def test_under_exec_a_stall_allows_no_repeat(obeys: bool, fault: str, is_allowed: bool) -> None:
+    history = History([dataclasses.replace(FIRST, obeys=obeys), SECOND], [Fault(fault, A, 101, 105)], setup="exec")
+    assert (list(checks.repeated_runs(history, lambda *_: 0)) == []) == is_allowed
+
+
+def cancellation(sent: float, job: str = "job") -> Write:
+    return Write(sent, "electctl", job, {}, True, cancels=True)
+
+
+@pytest.mark.parametrize("changes, events, delay_share, is_allowed", [
+    ({}, {}, 0, False),
+    ({}, {"setup": "shared"}, 0, True),
+    ({"at": 99}, {}, 0, False),
+    ({"process": B}, {}, 0, False),
+    ({"job": "other"}, {}, 0, True),
+    ({"ended": 110.1}, {}, 0, True),
+    ({"ended": 110.5}, {}, 0, False),
+    ({"process": KILLED}, {}, 0, True),
+    ({"process": Process("a", ended=112)}, {}, 0, False),
+    ({}, {"faults": [Fault("freeze", A, 101, 115)]}, 0, False),
+    ({}, {"faults": [Fault("stall", A, 101, 115)]}, 0, False),
+    ({}, {"faults": [Fault("outage", None, 101, 105)]}, 0, False),
+    ({}, {"faults": [Fault("partition", A, 101, 105)]}, 0, True),
+    ({}, {"faults": [Fault("partition", A, 101, 101.5)]}, 0, False),
+    ({}, {"faults": [Fault("partition", A, 90, 95)]}, 0, False),
+    ({}, {"faults": [Fault("partition", A, 112, 116)]}, 0, False),
+    ({}, {"faults": [Fault("partition", B, 101, 105)]}, 0, False),
+    ({}, {"cancellations": [cancellation(101)]}, 0, True),
+    ({}, {"cancellations": [cancellation(95)]}, 0, False),
+    ({}, {"cancellations": [cancellation(112)]}, 0, False),
+    ({}, {"cancellations": [cancellation(101, "other")]}, 0, False),
+    ({"started": 115}, {"writes": [write("running", 100)]}, 0, False),
+    ({"started": 115}, {"writes": [write("running", 100)], "cancellations": [cancellation(101)]}, 0, True),
+    ({}, {}, 0.3, False),
+    ({}, {}, 0.4, True),
+])
+def test_under_exec_a_run_beside_a_living_runner_is_found(changes: dict, events: dict, delay_share: float, is_allowed: bool) -> None:
+    """The machine delays the agents for `delay_share` of the time."""
+    first = dataclasses.replace(FIRST, **{"ended": math.inf, "completed": False, **changes})
+    history = History([first, SECOND], **{"setup": "exec", **events})
+    assert (checks.violations(history, lambda begin, end: delay_share * (end - begin)) == []) == is_allowed
 
 
 @pytest.mark.parametrize("job, result, holder, processes, max_runs, is_allowed", [

@@ -9,6 +9,9 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.OutputStream;
+import java.lang.foreign.FunctionDescriptor;
+import java.lang.foreign.Linker;
+import java.lang.foreign.ValueLayout;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
@@ -91,6 +94,7 @@ final class Replica {
       case "step" -> steps.add(words);
       case "failures" -> emit("failures", ",\"count\":" + election.status().consecutiveFailures());
       case "constructed" -> inBackground(() -> step(new Lease(1), words));
+      case "stall" -> stall(Integer.parseInt(words[1]));
       case "open" -> opened = true;
       case "end" -> endings.put(words[1], words[2]);
       case "skew" -> skew = parseLong(words[1]);
@@ -173,6 +177,33 @@ final class Replica {
     }
     String flags = ",\"running\":" + status.running() + ",\"store_reached\":";
     emit("status", flags + status.storeReached() + each);
+  }
+
+  /** A garbage collection stops all other threads, and then waits for a critical native call. */
+  @SuppressWarnings("restricted")
+  private static void stall(int milliseconds) {
+    Linker linker = Linker.nativeLinker();
+    var usleep =
+        linker.downcallHandle(
+            linker.defaultLookup().findOrThrow("usleep"),
+            FunctionDescriptor.ofVoid(ValueLayout.JAVA_INT),
+            Linker.Option.critical(false));
+    var collector =
+        new Thread(
+            () -> {
+              while (!Thread.currentThread().isInterrupted()) {
+                System.gc();
+                LockSupport.parkNanos(50_000_000);
+              }
+            });
+    collector.start();
+    try {
+      usleep.invokeExact(milliseconds * 1000);
+    } catch (Throwable e) {
+      throw new AssertionError(e);
+    }
+    collector.interrupt();
+    emit("resumed", "");
   }
 
   private static Void close(String[] words) {

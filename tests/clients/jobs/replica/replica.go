@@ -10,12 +10,14 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"election-agent.example/clients/go/election"
 )
@@ -211,6 +213,14 @@ func closeJobs(timeout []string) {
 	emit("closed", fields{})
 }
 
+// stall occupies the scheduler's only slot, and blocks the signal that would preempt it.
+func stall(length time.Duration) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	timeout, signals := syscall.NsecToTimespec(int64(length)), ^uint64(0)
+	_, _, _ = syscall.RawSyscall6(syscall.SYS_PPOLL, 0, 0, uintptr(unsafe.Pointer(&timeout)), uintptr(unsafe.Pointer(&signals)), 8, 0)
+	emit("resumed", fields{})
+}
+
 func execute(command string, words []string) {
 	switch command {
 	case "add":
@@ -233,6 +243,8 @@ func execute(command string, words []string) {
 			ctx := context.Background()
 			check(step(ctx, election.NewLease(ctx, 1), words[0], words[1]))
 		}()
+	case "stall":
+		stall(duration(words[0]))
 	case "open":
 		open()
 	case "end":

@@ -112,6 +112,10 @@ const commands = {
   step: (...words) => steps.push(words),
   failures: () => emit('failures', { count: election.status().consecutiveFailures }),
   constructed: (...words) => step(new Lease(1), ...words),
+  stall(duration) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(duration))
+    emit('resumed')
+  },
   open: () => (opened = true),
   end: (job, ending) => endings.set(job, ending),
   skew: (offset) => (options.skew = offset),

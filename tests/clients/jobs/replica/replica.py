@@ -2,6 +2,7 @@
 import asyncio
 import atexit
 import contextlib
+import ctypes
 import json
 import logging
 import os
@@ -197,6 +198,11 @@ def status():
     emit("status", running=state.running, store_reached=state.store_reached, jobs=each)
 
 
+def stall(milliseconds: str) -> None:
+    ctypes.PyDLL(None).usleep(int(milliseconds) * 1000)  # keeps the interpreter lock
+    emit("resumed")
+
+
 COMMANDS = {
     "add": add,
     "supervise": supervise,
@@ -206,6 +212,7 @@ COMMANDS = {
     "step": lambda *words: steps.put(words),
     "failures": lambda: emit("failures", count=election.status().consecutive_failures),
     "constructed": lambda *words: in_background(step, Lease(1), *words),
+    "stall": stall,
     "open": opened.set,
     "end": endings.__setitem__,
     "skew": lambda milliseconds: OPTIONS.update(skew=milliseconds),
