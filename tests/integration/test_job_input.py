@@ -2,6 +2,7 @@
 import filecmp
 import os
 import pathlib
+import shlex
 import signal
 import socket
 import subprocess
@@ -18,7 +19,12 @@ DAILY = "--once-per=1d"
 COPY = "if [ -e first ]; then cat >retry; else cat >first; exit 42; fi"
 FAIL_ONCE = "! mkdir $ELECTION_NAME 2>/dev/null"
 RUN = f'"$ELECTCTL" run job {DAILY} --restart -- sh -c "$COPY"'
+ENLARGE_PIPE = "/usr/bin/python3 -c 'import fcntl; fcntl.fcntl(0, fcntl.F_SETPIPE_SZ, 1 << 17)'; "
 LIMIT = 16 << 20
+
+
+def numbers(last: int) -> str:
+    return "".join(f"{n + 1}\n" for n in range(last))
 
 
 @pytest.fixture
@@ -55,11 +61,12 @@ def stream(request):
     (f"printf 'a\\nb\\n' >file; {{ read line; {RUN}; }} <file", "b\n"),
     (f"{RUN} <<END\na\nEND", "a\n"),
     (f"echo a | {RUN}", "a\n"),
-    (f"seq 300000 | {RUN}", "".join(f"{n + 1}\n" for n in range(300000))),
+    (f"seq 300000 | {RUN}", numbers(300000)),
+    (f"COPY={shlex.quote(ENLARGE_PIPE + COPY)}; seq 3000 | {RUN}", numbers(3000)),
     (f"{RUN} </dev/null", ""),
     (f"echo a | {RUN.replace(DAILY, '--schedule=@daily')}", "a\n"),
     (f"echo a | {RUN.replace(DAILY, '--once')}", "a\n"),
-], ids=["file", "here-document", "pipe", "large-pipe", "null", "schedule", "once"])
+], ids=["file", "here-document", "pipe", "large-pipe", "enlarged-pipe", "null", "schedule", "once"])
 def test_a_retry_reads_the_same_input(bash, script: str, expected: str) -> None:
     status, output = bash(script)
     assert status == 0, output

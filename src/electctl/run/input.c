@@ -127,8 +127,8 @@ static bool open_pipe(struct run_input *input)
     input->fd = ends[0];
     input->writer = ends[1];
     input->replayed = 0;
-    if (fcntl(input->writer, F_SETFL, O_NONBLOCK) != 0 ||
-        fcntl(input->writer, F_SETPIPE_SZ, CHUNK_BYTES) < 0 ||
+    input->pipe_bytes = fcntl(input->writer, F_SETPIPE_SZ, CHUNK_BYTES);
+    if (input->pipe_bytes < 0 || fcntl(input->writer, F_SETFL, O_NONBLOCK) != 0 ||
         !watch(input, EPOLL_CTL_ADD, input->writer, EPOLLOUT) || !hold_writer(input)) {
         close_pipe(input);
         return false;
@@ -141,6 +141,15 @@ static size_t unread_bytes(const struct run_input *input)
     int n = 0;
     (void)ioctl(input->fd, FIONREAD, &n);
     return (size_t)n;
+}
+
+/* The kernel reports a read only if the pipe was full, so this first undoes an enlargement by the command. */
+static bool is_drained(const struct run_input *input)
+{
+    if (fcntl(input->writer, F_GETPIPE_SZ) != input->pipe_bytes) {
+        (void)fcntl(input->writer, F_SETPIPE_SZ, CHUNK_BYTES);
+    }
+    return unread_bytes(input) == 0;
 }
 
 /* --- relaying --- */
@@ -196,13 +205,16 @@ static bool is_bulk(const struct run_input *input)
 
 static void relay_in_bulk(struct run_input *input)
 {
-    (void)fcntl(input->writer, F_SETPIPE_SZ, BULK_BYTES);
+    if (input->pipe_bytes != BULK_BYTES) { /* only once, because it causes an event */
+        (void)fcntl(input->writer, F_SETPIPE_SZ, BULK_BYTES);
+        input->pipe_bytes = BULK_BYTES;
+    }
     ssize_t n = splice(input->source, NULL, input->writer, NULL, BULK_BYTES, SPLICE_F_NONBLOCK);
     if (n == 0) {
         close_writer(input);
     } else if (n > 0) {
-        (void)watch(input, EPOLL_CTL_MOD, input->writer,
-                    EPOLLOUT); /* causes an event if the pipe still has space */
+        /* This causes an event if the pipe still has space. */
+        (void)watch(input, EPOLL_CTL_MOD, input->writer, EPOLLOUT);
     }
 }
 
@@ -214,7 +226,7 @@ bool input_relay(struct run_input *input)
         return true;
     }
     (void)epoll_wait(input->event_fd, events, ARRAY_LENGTH(events), 0);
-    if (input->writer < 0 || (!is_bulk(input) && unread_bytes(input) > 0)) {
+    if (input->writer < 0 || (!is_bulk(input) && !is_drained(input))) {
         return true;
     }
     consume(input, input->offered);

@@ -31,6 +31,7 @@ struct run_input {
     /* With INPUT_RELAY: */
     bool is_socket;
     int writer;     /* the other end of `fd`; -1 after the end of the input */
+    int pipe_bytes; /* the capacity of that pipe */
     int scratch[2]; /* a pipe, through which a source that is a pipe is read without blocking */
     int holder[2];  /* a socket pair that holds a copy of `writer` */
     struct buf saved;

@@ -83,7 +83,8 @@ static void produce(int fd, const char *text)
 /* Reads as the command would, and returns -1 instead of blocking. Relays only on an event, as the supervisor does. */
 static ssize_t read_input(struct run_input *input, char *out, size_t n)
 {
-    while (is_readable(input->event_fd)) {
+    for (int events = 0; is_readable(input->event_fd); events++) {
+        assert_true(events < 10); /* an idle input must not keep the supervisor busy */
         assert_true(input_relay(input));
     }
     return is_readable(input->fd) ? read(input->fd, out, n) : -1;
@@ -187,6 +188,19 @@ static void a_stream_is_repeated_and_only_what_was_read_is_consumed(void **state
     }
 }
 
+static void a_command_may_enlarge_its_pipe(void **state)
+{
+    struct run_input input;
+    int ends[2];
+    begin(&input, FROM_PIPE, ends);
+    produce(ends[1], "ab");
+    expect_input(&input, "a");
+    assert_true(fcntl(input.fd, F_SETPIPE_SZ, 1 << 17) > 0);
+    produce(ends[1], "c");
+    expect_input(&input, "bc.");
+    finish(&input, ends);
+}
+
 static void only_16_mib_are_saved(void **state)
 {
     for (int extra = 0; extra <= 1; extra++) {
@@ -199,6 +213,7 @@ static void only_16_mib_are_saved(void **state)
             assert_int_equal(write(ends[1], chunk, n), n);
             assert_int_equal(read_input(&input, chunk, sizeof chunk), n);
         }
+        expect_input(&input, ".");
         assert_int_equal(repeat(&input), extra == 0);
         finish(&input, ends);
     }
@@ -241,6 +256,7 @@ int main(void)
         cmocka_unit_test(the_kind_of_input_selects_the_method),
         cmocka_unit_test(a_file_is_rewound_to_its_first_offset),
         cmocka_unit_test(a_stream_is_repeated_and_only_what_was_read_is_consumed),
+        cmocka_unit_test(a_command_may_enlarge_its_pipe),
         cmocka_unit_test(only_16_mib_are_saved),
         cmocka_unit_test(a_reset_connection_is_not_the_end_of_the_input),
         cmocka_unit_test(the_death_of_the_supervisor_is_not_the_end_of_the_input),
