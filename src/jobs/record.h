@@ -91,7 +91,7 @@ struct job_record {
     bool forgotten;  /* set by `electctl jobs forget`; lists and metrics omit the job */
     enum job_runner runner;
     struct wall next;         /* the next scheduled time, as of the runner's last write */
-    struct wall requested;    /* an additional scheduled time, set by `electctl jobs run` */
+    struct wall requested;    /* one more time, from `electctl jobs run` or a service's previous schedule */
     struct wall paused_until; /* no attempt starts before this time; kept until the next success */
     struct job_retry retry;
     struct job_attempt last_failure; /* an attempt before `attempt` */

@@ -38,8 +38,8 @@ type outcome struct {
 }
 
 // A plan decides when one process runs a job, and what the record becomes. Only the latest past
-// time of the schedule can run, and after it a time that an operator has requested. It has no I/O
-// and no clock, and one goroutine uses it at a time.
+// time of the schedule can run, and after it a time that an operator has requested, or that was due
+// under the previous schedule. It sends no request and has no clock, and one goroutine uses it at a time.
 type plan struct {
 	schedule *schedule
 	attempts int64
@@ -64,7 +64,7 @@ func newPlan(s *schedule, name string, attempts int, now millis) *plan {
 func (p *plan) decide(stored record, now millis) decision {
 	p.addedAt = min(p.addedAt, now) // the clock may have been set back
 	scheduled := p.latest(now)
-	r := p.registered(stored, scheduled)
+	r := p.registered(p.withDueRun(stored, now), scheduled)
 	// A process that starts lists a retired job again. An old replica must not do that.
 	if stored != (record{}) && !stored.forgotten {
 		p.wasListed = true
@@ -85,14 +85,16 @@ func (p *plan) decide(stored record, now millis) decision {
 	if trusted.isFinished(scheduled) {
 		p.finished = scheduled
 	}
-	startAt, isOwed := p.startAt(trusted, scheduled)
-	if !isOwed && r.requestedAt > scheduled && !trusted.isFinished(r.requestedAt) {
+	startAt, mayStart := p.startAt(trusted, scheduled)
+	mayStart = mayStart && p.isOwed(trusted, scheduled)
+	isPending := r.requestedAt > scheduled || (r.requestedAt > 0 && p.finished != scheduled)
+	if !mayStart && isPending && !trusted.isFinished(r.requestedAt) {
 		scheduled = r.requestedAt
-		startAt, isOwed = p.startAt(trusted, scheduled)
+		startAt, mayStart = p.startAt(trusted, scheduled)
 	}
 
 	until := min(p.next(now), now+checkInterval)
-	if isOwed {
+	if mayStart {
 		until = min(until, max(startAt, r.pausedUntil))
 	}
 	switch {
@@ -147,7 +149,7 @@ func (p *plan) hasLostAttempt(stored attempt, now millis) bool {
 func (p *plan) finish(run, stored record, o outcome, candidate string, now millis) (record, bool) {
 	setDefault(&stored, run)
 	own, succeeded := run.attempt, o.result == "succeeded"
-	r := p.registered(stored, own.period)
+	r := p.registered(stored, own.startedAt)
 	switch last := r.attempt; {
 	case r.isFinished(own.period):
 		return record{}, false
@@ -168,7 +170,7 @@ func (p *plan) finish(run, stored record, o outcome, candidate string, now milli
 	}
 	r.retryAt, r.maxAttempts = 0, 0
 	r.success = success{own.period, now, p.host, candidate}
-	r.dueAt, r.nextAt = p.dueAt(own.period)+o.duration, p.next(own.period)
+	r.dueAt, r.nextAt = p.dueAt(own.startedAt)+o.duration, p.next(own.startedAt)
 	if r.requestedAt <= own.period {
 		r.requestedAt = 0
 	}
@@ -205,6 +207,27 @@ func (p *plan) latest(t millis) millis { return millis(p.schedule.latest(int64(t
 
 func (p *plan) next(t millis) millis { return millis(p.schedule.next(int64(t/second))) * second }
 
+// withDueRun turns the run that another schedule still owes into a request, which outlasts it.
+func (p *plan) withDueRun(r record, now millis) record {
+	if r.schedule == p.schedule.text || r.runner != serviceRunner || r.forgotten {
+		return r
+	}
+	// A time after this process was added is left to the replicas that have the other schedule,
+	// unless they have started it. They may have been removed before that time.
+	trusted := r.withoutFuture(now)
+	changedAt := max(p.addedAt, trusted.attempt.period)
+	s, err := parseSchedule(r.schedule, "", int64(changedAt/second))
+	if err != nil { // this host may lack the time zone
+		return r
+	}
+	other := newPlan(s, p.host, int(p.attempts), changedAt)
+	due := other.latest(changedAt)
+	if _, mayStart := other.startAt(trusted, due); mayStart && other.isOwed(trusted, due) {
+		r.requestedAt = max(r.requestedAt, due)
+	}
+	return r
+}
+
 func (p *plan) registered(r record, scheduled millis) record {
 	if r.schedule != p.schedule.text || r.dueAt == 0 {
 		r.schedule, r.dueAt = p.schedule.text, p.dueAt(scheduled)+r.attempt.duration
@@ -212,21 +235,31 @@ func (p *plan) registered(r record, scheduled millis) record {
 		return r
 	}
 	r.runner, r.nextAt = serviceRunner, p.next(scheduled)
-	r.retryAt, r.maxAttempts = 0, 0
+	if r.attempt.result == "" || r.attempt.period != r.requestedAt {
+		r.retryAt, r.maxAttempts = 0, 0
+	}
 	return r
 }
 
-// startAt returns when this process may start an attempt, and whether a run is owed.
+// isOwed reports whether the time must run. A new or rescheduled job does not run on deployment,
+// but a missed run does.
+func (p *plan) isOwed(r record, scheduled millis) bool {
+	switch {
+	case p.finished == scheduled || r.isFinished(scheduled):
+		return false
+	case p.addedAt < scheduled || r.attempt.period == scheduled:
+		return true
+	case 0 < r.nextAt && r.nextAt <= scheduled: // dueAt includes the duration of the last run
+		return true
+	}
+	return r.dueAt < p.dueAt(scheduled)
+}
+
+// startAt returns when this process may start an attempt, and whether an attempt is left.
 func (p *plan) startAt(r record, scheduled millis) (millis, bool) {
 	last := r.attempt
-	if p.finished == scheduled {
-		return 0, false
-	}
 	if last.period != scheduled {
-		isRequested := 0 < r.requestedAt && r.requestedAt <= scheduled
-		// A new or rescheduled job does not run on deployment, but a missed run does.
-		wasMissed := (0 < r.nextAt && r.nextAt <= scheduled) || r.dueAt < p.dueAt(scheduled)
-		return scheduled, isRequested || p.addedAt < scheduled || wasMissed
+		return scheduled, true
 	}
 	if last.number == 0 { // an operator has requested a retry
 		return scheduled, true
@@ -266,14 +299,14 @@ func (p *plan) start(r record, scheduled, now millis) record {
 	if r.requestedAt < scheduled {
 		r.requestedAt = 0
 	}
-	r.nextAt = p.next(scheduled)
+	r.nextAt = p.next(now)
 	running := attempt{result: "running", host: p.host, number: number, period: scheduled, invokedAt: scheduled, startedAt: now}
 	return p.withRetry(r.withAttempt(running))
 }
 
-// dueAt returns the deadline of the scheduled time that follows this one.
-func (p *plan) dueAt(scheduled millis) millis {
-	next := p.next(scheduled)
+// dueAt returns the deadline of the first scheduled time after t.
+func (p *plan) dueAt(t millis) millis {
+	next := p.next(t)
 	return next + min(max((p.next(next)-next)/2, minLateness), maxLateness)
 }
 

@@ -40,7 +40,7 @@ type record struct {
 
 	runner      string // "service" or "command"
 	nextAt      millis // the next scheduled time, for readers that cannot evaluate the schedule
-	requestedAt millis // one more scheduled time, from `electctl jobs run`
+	requestedAt millis // one more time, from `electctl jobs run` or the previous schedule
 	pausedUntil millis
 	retryAt     millis  // for readers: the earliest retry, unless the attempt succeeds
 	maxAttempts int64   // for readers: the limit, if the attempt has reached it

@@ -7,7 +7,7 @@ With "leader", the decision is made under the lease. "disrupted" reports a faile
 has one. It is null if nothing may be stored. "replaced" is whether the record replaces that run.
 
 Each decision is repeated after a restart, which must not change whether a registered job runs.
-"needs_memory" marks the exceptions, all of which follow a wrong clock.
+"needs_memory" marks the exceptions, which follow a wrong clock, lost data or a schedule change.
 """
 
 import json

@@ -1,7 +1,8 @@
-// Decides when a job runs, and what its record becomes. Has no I/O and no clock.
+// Decides when a job runs, and what its record becomes. Sends no request, and has no clock.
 //
 // Times are Unix times in milliseconds. Only the latest past time of the schedule can run, and
-// after it a time that an operator has requested.
+// after it a time that an operator has requested, or that was due under the previous schedule.
+import { ConfigError } from './errors.js'
 import {
   type Attempt,
   cut,
@@ -10,7 +11,7 @@ import {
   type JobRecord,
   NO_RETRY,
 } from './job-record.js'
-import type { Schedule } from './schedule.js'
+import { Schedule } from './schedule.js'
 import { clamp } from './timing.js'
 
 const SECOND = 1000
@@ -71,7 +72,7 @@ export class Plan {
   decide(stored: JobRecord | undefined, now: number): Decision {
     this.addedAt = Math.min(this.addedAt, now) // the clock may have been set back
     let scheduled = this.latest(now)
-    let record = this.#registered(stored ?? EMPTY_RECORD, scheduled)
+    let record = this.#registered(this.#withDueRun(stored ?? EMPTY_RECORD, now), scheduled)
     // A process that starts lists a retired job again. An old replica must not do that.
     if (stored && !stored.forgotten) this.#wasListed = true
     else if (!this.#wasListed) record = { ...record, forgotten: false }
@@ -81,10 +82,11 @@ export class Plan {
     // repeat a run each time that it checks.
     const trusted = now - scheduled < MINUTE ? withoutFuture(record, now) : record
     if (isFinished(trusted, scheduled)) this.#finished = scheduled
-    let startAt = this.#finished === scheduled ? Infinity : this.#startAt(trusted, scheduled)
+    let startAt = this.#isOwed(trusted, scheduled) ? this.#startAt(trusted, scheduled) : Infinity
     const { requestedAt, pausedUntil } = record
     this.#requestedAt = requestedAt
-    if (startAt === Infinity && requestedAt > scheduled && !isFinished(trusted, requestedAt)) {
+    const isPending = requestedAt > (this.#finished === scheduled ? scheduled : 0)
+    if (startAt === Infinity && isPending && !isFinished(trusted, requestedAt)) {
       scheduled = requestedAt
       startAt = this.#startAt(trusted, requestedAt)
     }
@@ -134,7 +136,7 @@ export class Plan {
     const attempt = { ...run.attempt, result, status, durationMs, error: errorLine(error) }
     const { period, host, startedAt } = attempt
     const succeeded = result === 'succeeded'
-    let record = this.#registered(stored ?? run, period)
+    let record = this.#registered(stored ?? run, startedAt)
     const last = record.attempt
     if (isFinished(record, period)) return undefined
     if (!last || last.period < period) {
@@ -153,8 +155,8 @@ export class Plan {
       ...NO_RETRY,
       attempt,
       success: { invokedAt: period, finishedAt: now, host, candidate },
-      dueAt: this.#dueAt(period, attempt),
-      nextAt: this.next(period),
+      dueAt: this.#dueAt(startedAt, attempt),
+      nextAt: this.next(startedAt),
       requestedAt: record.requestedAt > period ? record.requestedAt : 0,
       pausedUntil: record.pausedUntil > startedAt ? record.pausedUntil : 0,
     }
@@ -183,13 +185,34 @@ export class Plan {
     return this.schedule.next(Math.floor(time / SECOND)) * SECOND
   }
 
+  /** Turns the run that another schedule still owes into a request, which outlasts it. */
+  #withDueRun(record: JobRecord, now: number): JobRecord {
+    if (record.schedule === this.schedule.text || record.runner !== RUNNER || record.forgotten) {
+      return record
+    }
+    // A time after this process was added is left to the replicas that have the other schedule,
+    // unless they have started it. They may have been removed before that time.
+    const trusted = withoutFuture(record, now)
+    const changedAt = Math.max(this.addedAt, trusted.attempt?.period ?? 0)
+    try {
+      const other = new Plan(new Schedule(record.schedule), this.#host, this.attempts, changedAt)
+      const due = other.latest(changedAt)
+      if (!other.#isOwed(trusted, due) || other.#startAt(trusted, due) === Infinity) return record
+      return { ...record, requestedAt: Math.max(record.requestedAt, due) }
+    } catch (error) {
+      if (error instanceof ConfigError) return record // this host may lack the time zone
+      throw error
+    }
+  }
+
   /** Returns the same object if the job needs no registration. */
   #registered(record: JobRecord, scheduled: number): JobRecord {
     const schedule = this.schedule.text
     const isCurrent = record.schedule === schedule && record.dueAt !== 0
     if (isCurrent && record.runner === RUNNER) return record
     const dueAt = isCurrent ? record.dueAt : this.#dueAt(scheduled, record.attempt)
-    return { ...record, ...NO_RETRY, schedule, dueAt, runner: RUNNER, nextAt: this.next(scheduled) }
+    const retry = record.attempt?.period === record.requestedAt ? {} : NO_RETRY
+    return { ...record, ...retry, schedule, dueAt, runner: RUNNER, nextAt: this.next(scheduled) }
   }
 
   /** Whether the record is older than a running attempt that this process has read. */
@@ -199,14 +222,18 @@ export class Plan {
     return (stored?.startedAt ?? 0) < startedAt && startedAt <= now + MAX_CLOCK_AHEAD
   }
 
-  /** Returns when this process may start an attempt, or Infinity if no run is owed. */
-  #startAt({ attempt, dueAt, nextAt, requestedAt }: JobRecord, scheduled: number): number {
-    if (attempt?.period !== scheduled) {
-      // A new or rescheduled job does not run on deployment, but a missed run does.
-      const wasMissed = (nextAt > 0 && nextAt <= scheduled) || dueAt < this.#dueAt(scheduled)
-      const isRequested = requestedAt > 0 && requestedAt <= scheduled
-      return this.addedAt < scheduled || wasMissed || isRequested ? scheduled : Infinity
-    }
+  /** A new or rescheduled job does not run on deployment, but a missed run does. */
+  #isOwed(record: JobRecord, scheduled: number): boolean {
+    const { attempt, dueAt, nextAt } = record
+    if (this.#finished === scheduled || isFinished(record, scheduled)) return false
+    if (this.addedAt < scheduled || attempt?.period === scheduled) return true
+    if (nextAt > 0 && nextAt <= scheduled) return true // dueAt includes the last run's duration
+    return dueAt < this.#dueAt(scheduled)
+  }
+
+  /** Returns when this process may start an attempt, or Infinity if no attempt is left. */
+  #startAt({ attempt }: JobRecord, scheduled: number): number {
+    if (attempt?.period !== scheduled) return scheduled
     if (attempt.number === 0) return scheduled // an operator has requested a retry
     if (attempt.number >= this.attempts) return Infinity
     // A running attempt is retried too, because only the lease shows whether it is alive.
@@ -228,7 +255,7 @@ export class Plan {
       error: '',
     }
     const requestedAt = record.requestedAt >= scheduled ? record.requestedAt : 0
-    const nextAt = this.next(scheduled)
+    const nextAt = this.next(now)
     return this.#withRetry(withAttempt({ ...record, nextAt, requestedAt }, attempt))
   }
 
@@ -240,9 +267,9 @@ export class Plan {
       : { ...record, retryAt: attempt.number && backoffEnd(attempt), maxAttempts: 0 }
   }
 
-  /** Returns when the run after `scheduled` is overdue. */
-  #dueAt(scheduled: number, last?: Attempt): number {
-    const next = this.next(scheduled)
+  /** Returns when the first run after `time` is overdue. */
+  #dueAt(time: number, last?: Attempt): number {
+    const next = this.next(time)
     const lateness = clamp((this.next(next) - next) / 2, MIN_LATENESS, MAX_LATENESS)
     return next + lateness + (last?.durationMs ?? 0)
   }

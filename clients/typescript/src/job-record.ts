@@ -39,7 +39,7 @@ export interface JobRecord {
   runner: string
   /** The next scheduled time, for readers that cannot evaluate the schedule. */
   nextAt: number
-  /** One more scheduled time, from `electctl jobs run`. */
+  /** One more time, from `electctl jobs run` or the previous schedule. */
   requestedAt: number
   pausedUntil: number
   /** For readers: the earliest retry, unless `attempt` succeeds. */

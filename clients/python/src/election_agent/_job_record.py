@@ -59,7 +59,7 @@ class Record:
     attempt: Attempt | None = None
     runner: str = ""  # "service" or "command"
     next_at: int = 0  # the next scheduled time, for readers that cannot evaluate the schedule
-    requested_at: int = 0  # one more scheduled time, from `electctl jobs run`
+    requested_at: int = 0  # one more time, from `electctl jobs run` or the previous schedule
     paused_until: int = 0
     retry_at: int = 0  # for readers: the earliest retry, unless `attempt` succeeds
     max_attempts: int = 0  # for readers: the limit, if `attempt` has reached it

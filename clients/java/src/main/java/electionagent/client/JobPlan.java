@@ -6,9 +6,10 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * Decides when a job runs in this process, and what its record becomes. It has no I/O and no clock,
- * and is thread-safe. Times are Unix times in milliseconds. Only the latest past time of the
- * schedule can run, and after it a time that an operator has requested.
+ * Decides when a job runs in this process, and what its record becomes. It sends no request, has no
+ * clock, and is thread-safe. Times are Unix times in milliseconds. Only the latest past time of the
+ * schedule can run, and after it a time that an operator has requested, or that was due under the
+ * previous schedule.
  */
 final class JobPlan {
   private static final long SECOND = 1_000;
@@ -83,7 +84,7 @@ final class JobPlan {
   synchronized Decision decide(JobRecord stored, long now) {
     addedAt = Math.min(addedAt, now); // the clock may have been set back
     long scheduled = latest(now);
-    JobRecord record = registered(stored, scheduled);
+    JobRecord record = registered(withDueRun(stored, now), scheduled);
     // A process that starts lists a retired job again. An old replica must not do that.
     if (stored != JobRecord.NONE && !stored.forgotten) {
       wasListed = true;
@@ -101,9 +102,10 @@ final class JobPlan {
     if (isFinished(trusted, scheduled)) {
       finished = scheduled;
     }
-    long startAt = finished == scheduled ? NEVER : startAt(trusted, scheduled);
+    long startAt = isOwed(trusted, scheduled) ? startAt(trusted, scheduled) : NEVER;
     requested = record.requestedAt;
-    if (startAt == NEVER && requested > scheduled && !isFinished(trusted, requested)) {
+    boolean isPending = requested > (finished == scheduled ? scheduled : 0);
+    if (startAt == NEVER && isPending && !isFinished(trusted, requested)) {
       scheduled = requested;
       startAt = startAt(trusted, requested);
     }
@@ -161,7 +163,8 @@ final class JobPlan {
       Run run, JobRecord stored, Outcome outcome, String candidate, long now) {
     Attempt own = run.record.attempt;
     long period = own.period();
-    JobRecord record = registered(stored == JobRecord.NONE ? run.record : stored, period).copy();
+    JobRecord record =
+        registered(stored == JobRecord.NONE ? run.record : stored, own.startedAt()).copy();
     Attempt last = record.attempt;
     boolean succeeded = outcome.result == Result.SUCCEEDED;
     boolean missing = last == null || last.period() < period; // the store has lost the attempt
@@ -185,8 +188,8 @@ final class JobPlan {
             JobRecord.errorLine(outcome.error));
     if (succeeded) {
       record.success = new Success(period, now, host, candidate);
-      record.dueAt = dueAt(period, record.attempt);
-      record.nextAt = next(period);
+      record.dueAt = dueAt(own.startedAt(), record.attempt);
+      record.nextAt = next(own.startedAt());
       record.requestedAt = record.requestedAt > period ? record.requestedAt : 0;
       record.pausedUntil = record.pausedUntil > own.startedAt() ? record.pausedUntil : 0;
       record.clearRetry();
@@ -227,6 +230,29 @@ final class JobPlan {
     return schedule.next(Math.floorDiv(time, SECOND)) * SECOND;
   }
 
+  /** Turns the run that another schedule still owes into a request, which outlasts it. */
+  private JobRecord withDueRun(JobRecord stored, long now) {
+    if (stored.schedule.equals(schedule.text) || !stored.runner.equals(RUNNER) || stored.forgotten) {
+      return stored;
+    }
+    // A time after this process was added is left to the replicas that have the other schedule,
+    // unless they have started it. They may have been removed before that time.
+    JobRecord trusted = withoutFuture(stored, now);
+    long changedAt = Math.max(addedAt, trusted.attempt == null ? 0 : trusted.attempt.period());
+    try {
+      var other = new JobPlan(new JobSchedule(stored.schedule, null), host, attempts, changedAt);
+      long due = other.latest(changedAt);
+      if (!other.isOwed(trusted, due) || other.startAt(trusted, due) == NEVER) {
+        return stored;
+      }
+      JobRecord record = stored.copy();
+      record.requestedAt = Math.max(stored.requestedAt, due);
+      return record;
+    } catch (ConfigException e) { // this host may lack the time zone
+      return stored;
+    }
+  }
+
   /** Returns the same object if the job is already registered. */
   private JobRecord registered(JobRecord stored, long scheduled) {
     boolean hasSchedule = stored.schedule.equals(schedule.text) && stored.dueAt != 0;
@@ -237,14 +263,16 @@ final class JobPlan {
     record.schedule = schedule.text;
     record.dueAt = hasSchedule ? stored.dueAt : dueAt(scheduled, stored.attempt);
     record.runner = RUNNER;
-    record.clearRetry();
+    if (stored.attempt == null || stored.attempt.period() != stored.requestedAt) {
+      record.clearRetry();
+    }
     record.nextAt = next(scheduled);
     return record;
   }
 
   private Run start(JobRecord stored, long scheduled, long now) {
     JobRecord record = stored.copy();
-    record.nextAt = next(scheduled);
+    record.nextAt = next(now);
     record.requestedAt = stored.requestedAt >= scheduled ? stored.requestedAt : 0;
     Attempt last = stored.attempt;
     long number = last != null && last.period() == scheduled ? last.number() + 1 : 1;
@@ -290,17 +318,25 @@ final class JobPlan {
     return attempt.number() > 1 || failedBefore ? 'r' : 's';
   }
 
-  /** Returns when this process may start an attempt. */
+  /** A new or rescheduled job does not run on deployment, but a missed run does. */
+  private boolean isOwed(JobRecord record, long scheduled) {
+    if (finished == scheduled || isFinished(record, scheduled)) {
+      return false;
+    }
+    if (addedAt < scheduled || (record.attempt != null && record.attempt.period() == scheduled)) {
+      return true;
+    }
+    if (0 < record.nextAt && record.nextAt <= scheduled) {
+      return true; // due_at includes the duration of the last run
+    }
+    return record.dueAt < deadline(next(scheduled));
+  }
+
+  /** Returns when this process may start an attempt, or NEVER if no attempt is left. */
   private long startAt(JobRecord record, long scheduled) {
     Attempt attempt = record.attempt;
     if (attempt == null || attempt.period() != scheduled) {
-      if (0 < record.nextAt && record.nextAt <= scheduled) {
-        return scheduled; // due_at includes the duration of the last run
-      }
-      // A new or rescheduled job does not run on deployment, but a missed run does.
-      boolean missed = record.dueAt < deadline(next(scheduled));
-      boolean hasRequest = 0 < record.requestedAt && record.requestedAt <= scheduled;
-      return addedAt < scheduled || missed || hasRequest ? scheduled : NEVER;
+      return scheduled;
     }
     if (attempt.number() == 0) { // an operator has requested a retry
       return scheduled;
@@ -318,9 +354,9 @@ final class JobPlan {
     return scheduled + clamp((next(scheduled) - scheduled) / 2, MIN_LATENESS, MAX_LATENESS);
   }
 
-  /** Returns when the run after the scheduled time is overdue. */
-  private long dueAt(long scheduled, Attempt last) {
-    return deadline(next(scheduled)) + (last == null ? 0 : last.durationMillis());
+  /** Returns when the first run after the time is overdue. */
+  private long dueAt(long time, Attempt last) {
+    return deadline(next(time)) + (last == null ? 0 : last.durationMillis());
   }
 
   private static long pauseAfter(long sinceScheduled) {

@@ -53,7 +53,7 @@ final class JobRecord implements Cloneable {
   Attempt attempt;
   String runner = ""; // "service" or "command"
   long nextAt; // the next scheduled time, for readers that cannot evaluate the schedule
-  long requestedAt; // one more scheduled time, from `electctl jobs run`
+  long requestedAt; // one more time, from `electctl jobs run` or the previous schedule
   long pausedUntil;
   long retryAt; // for readers: the earliest retry, unless the attempt succeeds
   long maxAttempts; // for readers: the limit, if the attempt has reached it
