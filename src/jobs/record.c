@@ -82,6 +82,7 @@ static void parse_attempt(const json_t *object, struct job_attempt *out)
     out->status = (int)get_number(object, "status", STATUS_MAX);
     out->number = (uint32_t)get_number(object, "number", INT32_MAX);
     out->period = get_time(object, "period");
+    out->local = get_time(object, "local_time");
     out->invoked = get_time(object, "invoked_at");
     out->started = get_time(object, "started_at");
     out->duration_ms = get_number(object, "duration_ms", DURATION_MAX_MS);
@@ -180,6 +181,7 @@ static void add_attempt(struct buf *out, const char *name, const struct job_atte
     add_time(out, "period", attempt->period);
     add_time(out, "invoked_at", attempt->invoked);
     add_time(out, "started_at", attempt->started);
+    add_time(out, "local_time", attempt->local);
     add_optional_text(out, "error", attempt->error);
     buf_format(out, "\"duration_ms\":%lld},", (long long)attempt->duration_ms);
 }

@@ -7,7 +7,7 @@
  *          "retry_at":…,"max_attempts":…,"history":…,"attempt":ATTEMPT,"last_failure":ATTEMPT}}
  *
  *  ATTEMPT: {"result":…,"status":…,"number":…,"host":…,"period":…,"invoked_at":…,"started_at":…,
- *            "duration_ms":…,"error":…}
+ *            "duration_ms":…,"error":…,"local_time":…}
  *
  * The first four members describe the last successful run. They are absent until the job has succeeded.
  * The first format has only those members. A rare job's record can keep its format long after an upgrade.
@@ -66,6 +66,11 @@ struct job_attempt {
      */
     uint32_t number;
     struct wall period; /* the scheduled time, or the start of the --once-per period */
+    /*
+     * The local date and time that `period` stands for, stored as if it were UTC. It identifies the run among hosts
+     * that have different time zone data. 0 in a record from before 1.3.0, and if the zone data does not matter.
+     */
+    struct wall local;
     struct wall invoked;
     struct wall started;
     int64_t duration_ms; /* 0 while running */

@@ -5,6 +5,7 @@ import datetime
 import json
 import os
 import random
+import shutil
 import socket
 import subprocess
 import time
@@ -170,6 +171,25 @@ def test_hosts_in_different_zones_are_reported(redis, monkeypatch):
     assert run_once(redis, "job", "--once-per=1d", *WORK) == (0, "")
     monkeypatch.setenv("TZ", zone_at(6, 0))
     assert "hosts disagree about the period" in run_once(redis, "job", "--once-per=1d", *WORK)[1]
+
+
+def test_hosts_with_different_zone_data_run_a_daily_job_once(agent, clock, tmp_path):
+    def run(offset, day):
+        """The job starts at 02:00 on a host whose data for the zone has this UTC offset."""
+        zones = tmp_path / f"zones-{offset}"
+        (zones / "America").mkdir(parents=True, exist_ok=True)
+        shutil.copy(f"/usr/share/zoneinfo/Etc/GMT+{offset}", zones / "America/Vancouver")
+        clock.step_wall(january(day, 2 + offset).replace(tzinfo=datetime.timezone.utc).timestamp() - clock.time())
+        code, _, err = Electctl(agent).run("run", "job", "--schedule=CRON_TZ=America/Vancouver 0 2 * * *", "--grace=30m", *WORK, TZDIR=zones)
+        assert code == 0 and "no success" not in err
+
+    run(7, 5)
+    assert Electctl(agent).run("jobs", "pause", "job", "--for=1m")[0] == 0
+    run(8, 5)
+    assert read("work") == "x"
+    assert Electctl(agent).json("jobs")[1]["jobs"][0]["due_at"].startswith(f"{january(6, 10):%Y-%m-%dT%H}:30")
+    run(8, 6)
+    assert read("work") == "xx"
 
 
 def test_invalid_schedules_are_usage_errors(redis, monkeypatch):

@@ -6,6 +6,7 @@ const (
 
 	checkInterval            = 5 * minute
 	maxClockAhead            = 5 * minute
+	maxZoneDifference        = 3 * 60 * minute // between two versions of a zone's rules
 	minLateness, maxLateness = 5 * minute, 12 * 60 * minute
 	minPause, maxPause       = second, 5 * second
 	maxBackoffExponent       = 12 // over seven years
@@ -64,7 +65,7 @@ func newPlan(s *schedule, name string, attempts int, now millis) *plan {
 func (p *plan) decide(stored record, now millis) decision {
 	p.addedAt = min(p.addedAt, now) // the clock may have been set back
 	scheduled := p.latest(now)
-	r := p.registered(p.withDueRun(stored, now), scheduled)
+	r := p.postponed(p.registered(p.withDueRun(stored, now), scheduled), scheduled)
 	// A process that starts lists a retired job again. An old replica must not do that.
 	if stored != (record{}) && !stored.forgotten {
 		p.wasListed = true
@@ -84,6 +85,8 @@ func (p *plan) decide(stored record, now millis) decision {
 	}
 	if trusted.isFinished(scheduled) {
 		p.finished = scheduled
+	} else if p.hasRunEarlier(trusted, scheduled) {
+		p.addedAt = max(p.addedAt, scheduled) // in case the record loses localTime
 	}
 	startAt, mayStart := p.startAt(trusted, scheduled)
 	mayStart = mayStart && p.isOwed(trusted, scheduled)
@@ -222,7 +225,8 @@ func (p *plan) withDueRun(r record, now millis) record {
 	}
 	other := newPlan(s, p.host, int(p.attempts), changedAt)
 	due := other.latest(changedAt)
-	if _, mayStart := other.startAt(trusted, due); mayStart && other.isOwed(trusted, due) {
+	hasCome := due == trusted.attempt.period || r.nextAt <= due // dueAt depends on the zone data
+	if _, mayStart := other.startAt(trusted, due); mayStart && hasCome && other.isOwed(trusted, due) {
 		r.requestedAt = max(r.requestedAt, due)
 	}
 	return r
@@ -231,6 +235,7 @@ func (p *plan) withDueRun(r record, now millis) record {
 func (p *plan) registered(r record, scheduled millis) record {
 	if r.schedule != p.schedule.text || r.dueAt == 0 {
 		r.schedule, r.dueAt = p.schedule.text, p.dueAt(scheduled)+r.attempt.duration
+		r.attempt.localTime = 0 // of another zone
 	} else if r.runner == serviceRunner {
 		return r
 	}
@@ -245,7 +250,7 @@ func (p *plan) registered(r record, scheduled millis) record {
 // but a missed run does.
 func (p *plan) isOwed(r record, scheduled millis) bool {
 	switch {
-	case p.finished == scheduled || r.isFinished(scheduled):
+	case p.finished == scheduled || r.isFinished(scheduled) || p.hasRunEarlier(r, scheduled):
 		return false
 	case p.addedAt < scheduled || r.attempt.period == scheduled:
 		return true
@@ -253,6 +258,32 @@ func (p *plan) isOwed(r record, scheduled millis) bool {
 		return true
 	}
 	return r.dueAt < p.dueAt(scheduled)
+}
+
+// postponed corrects the due time of a host whose zone data has earlier times. It would look like a
+// missed run, and make the job overdue once that host is gone.
+func (p *plan) postponed(r record, scheduled millis) record {
+	deadline, early := p.dueAt(scheduled), p.next(scheduled)-r.nextAt
+	isSameNext := 0 < early && early <= maxZoneDifference && r.nextAt-scheduled > maxZoneDifference
+	isUpToDate := isSameNext && r.dueAt+early >= deadline
+	if isUpToDate || p.hasRunEarlier(r, scheduled) {
+		r.dueAt = max(r.dueAt, deadline+r.attempt.duration)
+	}
+	return r
+}
+
+// hasRunEarlier reports whether a host with other zone data has just completed the same local time.
+func (p *plan) hasRunEarlier(r record, scheduled millis) bool {
+	last := r.attempt
+	if last.result != "succeeded" || last.period >= scheduled || last.localTime == 0 || last.localTime != p.localTime(scheduled) {
+		return false
+	}
+	// Any other schedule repeats a local time, unless the hosts' times would alternate.
+	return p.schedule.zoned.fixed || p.latest(scheduled-1) < last.period
+}
+
+func (p *plan) localTime(t millis) millis {
+	return millis(p.schedule.localTime(int64(t/second))) * second
 }
 
 // startAt returns when this process may start an attempt, and whether an attempt is left.
@@ -301,6 +332,7 @@ func (p *plan) start(r record, scheduled, now millis) record {
 	}
 	r.nextAt = p.next(now)
 	running := attempt{result: "running", host: p.host, number: number, period: scheduled, invokedAt: scheduled, startedAt: now}
+	running.localTime = p.localTime(scheduled)
 	return p.withRetry(r.withAttempt(running))
 }
 

@@ -62,6 +62,7 @@ type attempt struct {
 	number                         int64  // 1 for the first attempt at this scheduled time
 	period                         millis // the scheduled time
 	invokedAt, startedAt, duration millis
+	localTime                      millis // the period in the runner's time zone data, if the schedule names a zone
 }
 
 // parseRecord ignores unknown members, as electctl does. Its errors do not quote the text.
@@ -142,6 +143,9 @@ func (a attempt) members() fields {
 	if a.errorText != "" {
 		members["error"] = a.errorText
 	}
+	if a.localTime != 0 {
+		members["local_time"] = a.localTime.format()
+	}
 	return members
 }
 
@@ -199,7 +203,7 @@ func (o recordObject) attempt(name string) attempt {
 	return attempt{
 		result: a.text("result"), host: a.text("host"), status: a.number("status"), number: a.number("number"),
 		period: a.time("period"), invokedAt: a.time("invoked_at"), startedAt: a.time("started_at"),
-		duration: millis(a.number("duration_ms")), errorText: a.text("error"),
+		duration: millis(a.number("duration_ms")), errorText: a.text("error"), localTime: a.time("local_time"),
 	}
 }
 

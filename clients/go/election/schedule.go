@@ -32,8 +32,9 @@ var (
 
 // A schedule is a cron expression of `electctl run --schedule`, or an interval.
 type schedule struct {
-	text string // as stored in the record
-	zone *time.Location
+	text  string // as stored in the record
+	zone  *time.Location
+	zoned *cron // nil unless the text names a zone
 	// first returns the first scheduled time from start to end, or any time after end if there is none.
 	first func(start, end int64) int64
 }
@@ -60,7 +61,12 @@ func parseSchedule(text, zone string, now int64) (s *schedule, err error) {
 	}
 	switch {
 	case len(words) == 0 || !strings.EqualFold(words[0], "@every"):
-		s.first, err = parseCron(words, s.zone)
+		var c *cron
+		c, err = parseCron(words, s.zone)
+		s.first = c.first
+		if hasZone {
+			s.zoned = c
+		}
 	case hasZone:
 		err = errors.New("@every takes no time zone")
 	default:
@@ -87,6 +93,19 @@ func (s *schedule) latest(t int64) int64 {
 		}
 	}
 	return low - 1
+}
+
+// localTime returns the local time of a scheduled time, or 0 for other times and without a zone.
+func (s *schedule) localTime(t int64) int64 {
+	if s.zoned == nil || s.next(t-1) != t {
+		return 0
+	}
+	// If a clock change has skipped the match, it precedes the time that the clock shows.
+	local := (t + s.zoned.offset(t)) / 60 * 60
+	for !s.zoned.matchesBetween(local, local+1) {
+		local -= 60
+	}
+	return local
 }
 
 // dayFieldsWarning returns the fields of dayFieldsMessage, which are empty if it does not apply.
@@ -145,7 +164,7 @@ type cron struct {
 	zone                   *time.Location
 }
 
-func parseCron(words []string, zone *time.Location) (func(start, end int64) int64, error) {
+func parseCron(words []string, zone *time.Location) (*cron, error) {
 	text := strings.ToLower(strings.Join(words, " "))
 	if macro, ok := cronMacros[text]; ok {
 		words = strings.Fields(macro)
@@ -187,7 +206,7 @@ func parseCron(words []string, zone *time.Location) (func(start, end int64) int6
 	if !c.matchesBetween(0, 28*366*secondsPerDay) { // dates and days of the week repeat every 28 years
 		return nil, errors.New("no month in the expression has that day")
 	}
-	return c.first, nil
+	return c, nil
 }
 
 // first advances to a match, to midnight or to a clock change in each iteration.

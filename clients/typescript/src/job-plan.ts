@@ -18,6 +18,7 @@ const SECOND = 1000
 const MINUTE = 60 * SECOND
 const CHECK_INTERVAL = 5 * MINUTE
 const MAX_CLOCK_AHEAD = 5 * MINUTE
+const MAX_ZONE_DIFFERENCE = 3 * 60 * MINUTE // between two versions of a zone's rules
 const MIN_LATENESS = 5 * MINUTE
 const MAX_LATENESS = 12 * 60 * MINUTE
 const MAX_BACKOFF_EXPONENT = 12 // over seven years
@@ -73,6 +74,7 @@ export class Plan {
     this.addedAt = Math.min(this.addedAt, now) // the clock may have been set back
     let scheduled = this.latest(now)
     let record = this.#registered(this.#withDueRun(stored ?? EMPTY_RECORD, now), scheduled)
+    record = this.#postponed(record, scheduled)
     // A process that starts lists a retired job again. An old replica must not do that.
     if (stored && !stored.forgotten) this.#wasListed = true
     else if (!this.#wasListed) record = { ...record, forgotten: false }
@@ -81,7 +83,11 @@ export class Plan {
     // Only shortly after a scheduled time, so that a process whose own clock is far behind does not
     // repeat a run each time that it checks.
     const trusted = now - scheduled < MINUTE ? withoutFuture(record, now) : record
-    if (isFinished(trusted, scheduled)) this.#finished = scheduled
+    if (isFinished(trusted, scheduled)) {
+      this.#finished = scheduled
+    } else if (this.#hasRunEarlier(trusted, scheduled)) {
+      this.addedAt = Math.max(this.addedAt, scheduled) // in case the record loses localTime
+    }
     let startAt = this.#isOwed(trusted, scheduled) ? this.#startAt(trusted, scheduled) : Infinity
     const { requestedAt, pausedUntil } = record
     this.#requestedAt = requestedAt
@@ -197,7 +203,10 @@ export class Plan {
     try {
       const other = new Plan(new Schedule(record.schedule), this.#host, this.attempts, changedAt)
       const due = other.latest(changedAt)
-      if (!other.#isOwed(trusted, due) || other.#startAt(trusted, due) === Infinity) return record
+      const isOpen = other.#isOwed(trusted, due) && other.#startAt(trusted, due) !== Infinity
+      // dueAt depends on the zone data.
+      const hasCome = due === trusted.attempt?.period || record.nextAt <= due
+      if (!isOpen || !hasCome) return record
       return { ...record, requestedAt: Math.max(record.requestedAt, due) }
     } catch (error) {
       if (error instanceof ConfigError) return record // this host may lack the time zone
@@ -210,9 +219,12 @@ export class Plan {
     const schedule = this.schedule.text
     const isCurrent = record.schedule === schedule && record.dueAt !== 0
     if (isCurrent && record.runner === RUNNER) return record
-    const dueAt = isCurrent ? record.dueAt : this.#dueAt(scheduled, record.attempt)
+    if (!isCurrent) {
+      const attempt = record.attempt && { ...record.attempt, localTime: 0 } // of another zone
+      record = { ...record, schedule, dueAt: this.#dueAt(scheduled, attempt), attempt }
+    }
     const retry = record.attempt?.period === record.requestedAt ? {} : NO_RETRY
-    return { ...record, ...retry, schedule, dueAt, runner: RUNNER, nextAt: this.next(scheduled) }
+    return { ...record, ...retry, runner: RUNNER, nextAt: this.next(scheduled) }
   }
 
   /** Whether the record is older than a running attempt that this process has read. */
@@ -226,9 +238,36 @@ export class Plan {
   #isOwed(record: JobRecord, scheduled: number): boolean {
     const { attempt, dueAt, nextAt } = record
     if (this.#finished === scheduled || isFinished(record, scheduled)) return false
+    if (this.#hasRunEarlier(record, scheduled)) return false
     if (this.addedAt < scheduled || attempt?.period === scheduled) return true
     if (nextAt > 0 && nextAt <= scheduled) return true // dueAt includes the last run's duration
     return dueAt < this.#dueAt(scheduled)
+  }
+
+  /**
+   * Corrects the due time of a host whose zone data has earlier times. It would look like a missed
+   * run, and make the job overdue once that host is gone.
+   */
+  #postponed(record: JobRecord, scheduled: number): JobRecord {
+    const dueAt = this.#dueAt(scheduled, record.attempt)
+    if (record.dueAt >= dueAt) return record
+    const early = this.next(scheduled) - record.nextAt
+    const isSameNext =
+      early > 0 && early <= MAX_ZONE_DIFFERENCE && record.nextAt - scheduled > MAX_ZONE_DIFFERENCE
+    const isUpToDate = isSameNext && record.dueAt + early >= this.#dueAt(scheduled)
+    return isUpToDate || this.#hasRunEarlier(record, scheduled) ? { ...record, dueAt } : record
+  }
+
+  /** Whether a host with other zone data has just completed the same local time. */
+  #hasRunEarlier({ attempt: last }: JobRecord, scheduled: number): boolean {
+    if (last?.result !== 'succeeded' || last.period >= scheduled) return false
+    if (!last.localTime || last.localTime !== this.#localTime(scheduled)) return false
+    // Any other schedule repeats a local time, unless the hosts' times would alternate.
+    return this.schedule.isFixed || this.latest(scheduled - 1) < last.period
+  }
+
+  #localTime(time: number): number {
+    return this.schedule.localTime(Math.floor(time / SECOND)) * SECOND
   }
 
   /** Returns when this process may start an attempt, or Infinity if no attempt is left. */
@@ -253,6 +292,7 @@ export class Plan {
       startedAt: now,
       durationMs: 0,
       error: '',
+      localTime: this.#localTime(scheduled),
     }
     const requestedAt = record.requestedAt >= scheduled ? record.requestedAt : 0
     const nextAt = this.next(now)

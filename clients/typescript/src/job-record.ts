@@ -25,6 +25,8 @@ export interface Attempt {
   startedAt: number
   durationMs: number
   error: string
+  /** `period` in the runner's time zone data, if the schedule names a zone. */
+  localTime: number
 }
 
 export interface JobRecord {
@@ -71,6 +73,8 @@ const isObject = (value: unknown): value is Members =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
 export const formatTime = (time: number) => new Date(time).toISOString()
+
+const optionalTime = (time: number) => (time ? formatTime(time) : undefined)
 
 /** Returns at most `size` bytes of the text, without splitting a character. */
 export function cut(text: string, size: number): string {
@@ -141,7 +145,6 @@ function cutErrors(record: JobRecord, size: number): JobRecord {
 }
 
 function toJson({ success, ...job }: JobRecord): string {
-  const optionalTime = (time: number) => (time ? formatTime(time) : undefined)
   return JSON.stringify({
     ...(success && {
       invoked_at: formatTime(success.invokedAt),
@@ -176,6 +179,7 @@ function membersOf(attempt: Attempt): Members {
     started_at: formatTime(attempt.startedAt),
     duration_ms: attempt.durationMs,
     error: attempt.error || undefined,
+    local_time: optionalTime(attempt.localTime),
   }
 }
 
@@ -192,6 +196,7 @@ function attemptOf(job: Members, name: string): Attempt | undefined {
     startedAt: timeOf(attempt, 'started_at'),
     durationMs: numberOf(attempt, 'duration_ms'),
     error: stringOf(attempt, 'error'),
+    localTime: timeOf(attempt, 'local_time'),
   }
 }
 

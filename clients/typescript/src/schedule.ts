@@ -62,6 +62,7 @@ export class Schedule {
   /** As stored in the record. */
   readonly text: string
   readonly #times: Times
+  readonly #namesZone: boolean
 
   constructor(text: string, zone?: string) {
     if (typeof text !== 'string') throw new ConfigError(`must be a string, got ${typeof text}`)
@@ -73,6 +74,7 @@ export class Schedule {
     const prefix = /^(CRON_)?TZ=/
     const named = prefix.test(words[0]) ? words.shift()?.replace(prefix, '') : undefined
     if (prefix.test(words[0])) throw new ConfigError('the time zone is specified twice')
+    this.#namesZone = named !== undefined
     if (words[0]?.toLowerCase() !== '@every') {
       this.#times = new Cron(expandMacro(words), loadZone(named ?? 'UTC'))
     } else if (named === undefined) {
@@ -98,6 +100,17 @@ export class Schedule {
       else [found, low] = [later, later + 1]
     }
     return found ?? neverMatches()
+  }
+
+  /** Returns the local time of a scheduled time, or 0 for other times and without a zone. */
+  localTime(time: number): number {
+    if (!(this.#times instanceof Cron) || !this.#namesZone) return 0
+    return this.next(time - 1) === time ? this.#times.localTime(time) : 0
+  }
+
+  /** Whether a local time that occurs twice runs only once. */
+  get isFixed(): boolean {
+    return this.#times instanceof Cron && this.#times.fixed
   }
 
   /** Returns the fields of DAY_FIELDS_WARNING, if it applies. */
@@ -135,8 +148,8 @@ function every(text: string): Times {
 class Cron implements Times {
   /** How the day fields combine, if both are restricted. */
   readonly mustMatch?: 'both' | 'either'
+  readonly fixed: boolean
   readonly #seconds: number[] // since midnight, in ascending order
-  readonly #fixed: boolean
   readonly #matchesDay: (local: number) => boolean
 
   constructor(
@@ -160,7 +173,7 @@ class Cron implements Times {
     if (![texts[2], texts[4]].some((text) => text === '*' || text === '*/1')) {
       this.mustMatch = anyDay || anyWeekday ? 'both' : 'either'
     }
-    this.#fixed = !anyMinute && !anyHour
+    this.fixed = !anyMinute && !anyHour
     this.#matchesDay = (local) => {
       const date = new Date(local * 1000)
       const [day, weekday] = [days.has(date.getUTCDate()), weekdays.has(date.getUTCDay())]
@@ -183,16 +196,23 @@ class Cron implements Times {
         const before = offset
         start = this.#findChange(start - 1, target)
         offset = this.offsetAt(start)
-        if (this.#fixed && this.#matchesBetween(start + before, start + offset)) break
+        if (this.fixed && this.#matchesBetween(start + before, start + offset)) break
       } else if (!matches) {
         start = target
-      } else if (this.#fixed && this.#isRepeated(target)) {
+      } else if (this.fixed && this.#isRepeated(target)) {
         start = target + 1
       } else {
         return target
       }
     }
     return start
+  }
+
+  /** If a clock change has skipped the match, it precedes the time that the clock shows. */
+  localTime(scheduled: number): number {
+    let local = floorTo(scheduled + this.offsetAt(scheduled), 60)
+    while (!this.#matchesBetween(local, local + 1)) local -= 60
+    return local
   }
 
   /** Returns the day's first match from `local` on, or else the end of the day. */

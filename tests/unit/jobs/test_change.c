@@ -6,6 +6,9 @@
 #define COMMAND  .runner = JOB_RUNNER_COMMAND
 #define PAUSE_US 60000000
 
+#define LOCAL_ATTEMPT(result_, number_) \
+    {.result = JOB_RESULT_##result_, .number = (number_), .period = AT(60), .local = AT(3660)}
+
 static void check_record(const char *row, const struct job_record *actual, const struct job_record *expected)
 {
     char texts[2][JOB_RECORD_BYTES];
@@ -52,6 +55,18 @@ static void actions_change_the_record(void **state)
          {COMMAND, .paused_until = AT(9000)},
          {COMMAND, .paused_until = AT(1060.5)}},
         {"resume", JOB_ACTION_RESUME, {.paused_until = AT(9000)}, {.paused_until = AT(1000.5)}},
+        {"pause keeps the local time",
+         JOB_ACTION_PAUSE,
+         {SERVICE, .attempt = LOCAL_ATTEMPT(SUCCEEDED, 1)},
+         {SERVICE, .attempt = LOCAL_ATTEMPT(SUCCEEDED, 1), .paused_until = AT(1060.5)}},
+        {"run keeps the local time",
+         JOB_ACTION_RUN,
+         {SERVICE, .attempt = LOCAL_ATTEMPT(FAILED, 7)},
+         {SERVICE, .attempt = LOCAL_ATTEMPT(FAILED, 0), .requested = AT(60)}},
+        {"forget keeps a failure's local time",
+         JOB_ACTION_FORGET,
+         {.attempt = LOCAL_ATTEMPT(FAILED, 1)},
+         {.forgotten = true, .last_failure = LOCAL_ATTEMPT(FAILED, 1)}},
         {"forget a success",
          JOB_ACTION_FORGET,
          {.attempt = ATTEMPT(SUCCEEDED, 1, 60, 60), .success = SUCCESS(60, 61), .requested = AT(70)},

@@ -15,7 +15,7 @@
 #define CONTROLS       \
     TIME("next_at", 6) \
     TIME("requested_at", 7) TIME("paused_until", 8) TIME("retry_at", 9) "\"max_attempts\":2,"
-#define EXPLAINED_FAILURE FAILURE("\"error\":\"OSError\",")
+#define EXPLAINED_FAILURE FAILURE(TIME("local_time", 6) "\"error\":\"OSError\",")
 
 static const char release_0_3[] = HEAD "\"forgotten\":true,\"attempt\":" FAILURE("") "}}";
 static const char complete[] =
@@ -92,6 +92,7 @@ static void long_record_loses_details_in_order(void **state)
         assert_int_equal(kept.requested.us, full.requested.us);
         assert_int_equal(kept.paused_until.us, full.paused_until.us);
         assert_int_equal(kept.attempt.result, full.attempt.result);
+        assert_int_equal(kept.attempt.local.us, full.attempt.local.us);
     }
     assert_int_equal(seen, 0x7f); /* every number of steps has occurred */
 }

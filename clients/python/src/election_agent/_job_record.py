@@ -49,6 +49,7 @@ class Attempt:
     started_at: int
     duration_ms: int
     error: str = ""
+    local_time: int = 0  # `period` in the runner's time zone data, if the schedule names a zone
 
 
 @dataclass(frozen=True)
@@ -191,6 +192,7 @@ def _attempt_members(attempt: Attempt) -> dict[str, object]:
         "started_at": format_time(attempt.started_at),
         "duration_ms": attempt.duration_ms,
         **({"error": attempt.error} if attempt.error else {}),
+        **({"local_time": format_time(attempt.local_time)} if attempt.local_time else {}),
     }
 
 
@@ -211,6 +213,7 @@ def _parse_attempt(job: dict[str, Any], name: str) -> Attempt | None:
         started_at=_time(members, "started_at"),
         duration_ms=_number(members, "duration_ms"),
         error=_member(members, "error", str),
+        local_time=_time(members, "local_time"),
     )
 
 

@@ -62,6 +62,7 @@ class Schedule:
         if len(prefixes) > 1:
             raise ConfigError("the time zone is specified twice")
         self.zone = _load_zone(prefixes[0].partition("=")[2]) if prefixes else UTC
+        self._names_zone = bool(prefixes)
         self._times: _Cron | _Every
         if words and words[0].lower() == "@every":
             if prefixes:
@@ -90,6 +91,17 @@ class Schedule:
         if found is None:
             raise ConfigError("the expression never matches in this time zone")
         return found
+
+    def local_time(self, time: int) -> int:
+        """Return the local time of a scheduled time, or 0 for other times and without a zone."""
+        if not isinstance(self._times, _Cron) or not self._names_zone:
+            return 0
+        return self._times.local_time(time) if self.next(time - 1) == time else 0
+
+    @property
+    def is_fixed(self) -> bool:
+        """Whether a local time that occurs twice runs only once."""
+        return isinstance(self._times, _Cron) and self._times.fixed
 
     def day_fields_warning(self, time: int) -> dict[str, str]:
         """Return the fields of DAY_FIELDS_WARNING, which are empty if it does not apply."""
@@ -135,7 +147,7 @@ class _Cron:
         minutes, hours, self._days, self._months, weekdays = map(_Field.parse, _FIELDS, words)
         self._weekdays = {day % _SUNDAY for day in weekdays}
         self._seconds = sorted(hour * 3600 + minute * 60 for hour in hours for minute in minutes)
-        self._fixed = not words[0].startswith("*") and not words[1].startswith("*")
+        self.fixed: bool = not words[0].startswith("*") and not words[1].startswith("*")
         self.needs_both_days: bool = words[2].startswith("*") or words[4].startswith("*")
         self.restricts_both_days: bool = {words[2], words[4]}.isdisjoint(("*", "*/1"))
         self._zone = zone
@@ -155,16 +167,23 @@ class _Cron:
             if self._offset(target) != offset:
                 change = self._find_change(start - 1, target)
                 before, offset = offset, self._offset(change)
-                if self._fixed and self._matches_between(change + before, change + offset):
+                if self.fixed and self._matches_between(change + before, change + offset):
                     return change if change <= end else None
                 start = change
             elif not matches:
                 start = target
-            elif self._fixed and self._is_repeated(target):
+            elif self.fixed and self._is_repeated(target):
                 start = target + 1
             else:
                 return target if target <= end else None
         return None
+
+    def local_time(self, scheduled: int) -> int:
+        """If a clock change has skipped the match, it precedes the time that the clock shows."""
+        local = (scheduled + self._offset(scheduled)) // 60 * 60
+        while not self._matches_between(local, local + 1):
+            local -= 60
+        return local
 
     def _matches_day(self, local: int) -> bool:
         date = EPOCH + timedelta(seconds=local)

@@ -16,6 +16,8 @@ final class JobPlan {
   private static final long MINUTE = 60 * SECOND;
   private static final long CHECK_INTERVAL = 5 * MINUTE;
   private static final long MAX_CLOCK_AHEAD = 5 * MINUTE;
+  // Between two versions of a zone's rules.
+  private static final long MAX_ZONE_DIFFERENCE = 3 * 60 * MINUTE;
   private static final long MIN_LATENESS = 5 * MINUTE;
   private static final long MAX_LATENESS = 12 * 60 * MINUTE;
   private static final long MAX_PAUSE = 5 * SECOND;
@@ -84,7 +86,7 @@ final class JobPlan {
   synchronized Decision decide(JobRecord stored, long now) {
     addedAt = Math.min(addedAt, now); // the clock may have been set back
     long scheduled = latest(now);
-    JobRecord record = registered(withDueRun(stored, now), scheduled);
+    JobRecord record = postponed(registered(withDueRun(stored, now), scheduled), scheduled);
     // A process that starts lists a retired job again. An old replica must not do that.
     if (stored != JobRecord.NONE && !stored.forgotten) {
       wasListed = true;
@@ -101,6 +103,8 @@ final class JobPlan {
     JobRecord trusted = now - scheduled < MINUTE ? withoutFuture(record, now) : record;
     if (isFinished(trusted, scheduled)) {
       finished = scheduled;
+    } else if (hasRunEarlier(trusted, scheduled)) {
+      addedAt = Math.max(addedAt, scheduled); // in case the record loses the local time
     }
     long startAt = isOwed(trusted, scheduled) ? startAt(trusted, scheduled) : NEVER;
     requested = record.requestedAt;
@@ -185,7 +189,8 @@ final class JobPlan {
             period,
             own.startedAt(),
             outcome.durationMillis,
-            JobRecord.errorLine(outcome.error));
+            JobRecord.errorLine(outcome.error),
+            own.localTime());
     if (succeeded) {
       record.success = new Success(period, now, host, candidate);
       record.dueAt = dueAt(own.startedAt(), record.attempt);
@@ -232,17 +237,21 @@ final class JobPlan {
 
   /** Turns the run that another schedule still owes into a request, which outlasts it. */
   private JobRecord withDueRun(JobRecord stored, long now) {
-    if (stored.schedule.equals(schedule.text) || !stored.runner.equals(RUNNER) || stored.forgotten) {
+    boolean isChange = !stored.schedule.equals(schedule.text) && stored.runner.equals(RUNNER);
+    if (!isChange || stored.forgotten) {
       return stored;
     }
     // A time after this process was added is left to the replicas that have the other schedule,
     // unless they have started it. They may have been removed before that time.
     JobRecord trusted = withoutFuture(stored, now);
-    long changedAt = Math.max(addedAt, trusted.attempt == null ? 0 : trusted.attempt.period());
+    long started = trusted.attempt == null ? 0 : trusted.attempt.period();
+    long changedAt = Math.max(addedAt, started);
     try {
       var other = new JobPlan(new JobSchedule(stored.schedule, null), host, attempts, changedAt);
       long due = other.latest(changedAt);
-      if (!other.isOwed(trusted, due) || other.startAt(trusted, due) == NEVER) {
+      boolean isOpen = other.isOwed(trusted, due) && other.startAt(trusted, due) != NEVER;
+      boolean hasCome = due == started || stored.nextAt <= due; // due_at depends on the zone data
+      if (!isOpen || !hasCome) {
         return stored;
       }
       JobRecord record = stored.copy();
@@ -262,6 +271,9 @@ final class JobPlan {
     JobRecord record = stored.copy();
     record.schedule = schedule.text;
     record.dueAt = hasSchedule ? stored.dueAt : dueAt(scheduled, stored.attempt);
+    if (!hasSchedule && stored.attempt != null) {
+      record.attempt = stored.attempt.withoutLocalTime(); // of another zone
+    }
     record.runner = RUNNER;
     if (stored.attempt == null || stored.attempt.period() != stored.requestedAt) {
       record.clearRetry();
@@ -276,7 +288,8 @@ final class JobPlan {
     record.requestedAt = stored.requestedAt >= scheduled ? stored.requestedAt : 0;
     Attempt last = stored.attempt;
     long number = last != null && last.period() == scheduled ? last.number() + 1 : 1;
-    var running = new Attempt("running", 0, number, host, scheduled, scheduled, now, 0, "");
+    long local = localTime(scheduled);
+    var running = new Attempt("running", 0, number, host, scheduled, scheduled, now, 0, "", local);
     replaceAttempt(record, running);
     setRetry(record);
     return new Run(record);
@@ -320,7 +333,9 @@ final class JobPlan {
 
   /** A new or rescheduled job does not run on deployment, but a missed run does. */
   private boolean isOwed(JobRecord record, long scheduled) {
-    if (finished == scheduled || isFinished(record, scheduled)) {
+    if (finished == scheduled
+        || isFinished(record, scheduled)
+        || hasRunEarlier(record, scheduled)) {
       return false;
     }
     if (addedAt < scheduled || (record.attempt != null && record.attempt.period() == scheduled)) {
@@ -330,6 +345,43 @@ final class JobPlan {
       return true; // due_at includes the duration of the last run
     }
     return record.dueAt < deadline(next(scheduled));
+  }
+
+  /**
+   * Corrects the due time of a host whose zone data has earlier times. It would look like a missed
+   * run, and make the job overdue once that host is gone.
+   */
+  private JobRecord postponed(JobRecord stored, long scheduled) {
+    long dueAt = dueAt(scheduled, stored.attempt);
+    long early = next(scheduled) - stored.nextAt;
+    boolean isSameNext =
+        0 < early
+            && early <= MAX_ZONE_DIFFERENCE
+            && stored.nextAt - scheduled > MAX_ZONE_DIFFERENCE;
+    boolean isUpToDate = isSameNext && stored.dueAt + early >= dueAt(scheduled, null);
+    if (stored.dueAt >= dueAt || !(isUpToDate || hasRunEarlier(stored, scheduled))) {
+      return stored;
+    }
+    JobRecord record = stored.copy();
+    record.dueAt = dueAt;
+    return record;
+  }
+
+  /** Returns whether a host with other zone data has just completed the same local time. */
+  private boolean hasRunEarlier(JobRecord record, long scheduled) {
+    Attempt last = record.attempt;
+    if (last == null || !last.result().equals("succeeded") || last.period() >= scheduled) {
+      return false;
+    }
+    if (last.localTime() == 0 || last.localTime() != localTime(scheduled)) {
+      return false;
+    }
+    // Any other schedule repeats a local time, unless the hosts' times would alternate.
+    return schedule.isFixed() || latest(scheduled - 1) < last.period();
+  }
+
+  private long localTime(long time) {
+    return schedule.localTime(Math.floorDiv(time, SECOND)) * SECOND;
   }
 
   /** Returns when this process may start an attempt, or NEVER if no attempt is left. */

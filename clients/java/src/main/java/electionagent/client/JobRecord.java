@@ -63,7 +63,10 @@ final class JobRecord implements Cloneable {
 
   record Success(long invokedAt, long finishedAt, String host, String candidate) {}
 
-  /** The period is the scheduled time, and the number counts the attempts for it from 1. */
+  /**
+   * The period is the scheduled time, and the number counts the attempts for it from 1. The local
+   * time is the period in the runner's time zone data, if the schedule names a zone.
+   */
   record Attempt(
       String result,
       long status,
@@ -73,10 +76,19 @@ final class JobRecord implements Cloneable {
       long invokedAt,
       long startedAt,
       long durationMillis,
-      String error) {
+      String error,
+      long localTime) {
     Attempt with(String result, String error) {
+      return with(result, error, localTime);
+    }
+
+    private Attempt with(String result, String error, long local) {
       return new Attempt(
-          result, status, number, host, period, invokedAt, startedAt, durationMillis, error);
+          result, status, number, host, period, invokedAt, startedAt, durationMillis, error, local);
+    }
+
+    Attempt withoutLocalTime() {
+      return with(result, error, 0);
     }
 
     private Attempt cutError(int maxBytes) {
@@ -95,6 +107,9 @@ final class JobRecord implements Cloneable {
       members.put("duration_ms", durationMillis);
       if (!error.isEmpty()) {
         members.put("error", error);
+      }
+      if (localTime != 0) {
+        members.put("local_time", formatTime(localTime));
       }
       return members;
     }
@@ -169,7 +184,8 @@ final class JobRecord implements Cloneable {
         members.time("invoked_at"),
         members.time("started_at"),
         members.number("duration_ms"),
-        members.string("error"));
+        members.string("error"),
+        members.time("local_time"));
   }
 
   JobRecord copy() {

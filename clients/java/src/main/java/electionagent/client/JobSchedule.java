@@ -48,6 +48,7 @@ final class JobSchedule {
 
   final ZoneId zone;
   private final Times times;
+  private final boolean namesZone;
 
   private interface Times {
     /** Returns the first scheduled time from start on. Any result after end means "none". */
@@ -66,6 +67,7 @@ final class JobSchedule {
     Config.require(size <= MAX_BYTES, "must be at most " + MAX_BYTES + " bytes, got " + size);
     String prefix = startsWithZone(words) ? words.remove(0) : null;
     Config.require(!startsWithZone(words), "the time zone is specified twice");
+    namesZone = prefix != null;
     zone = prefix == null ? ZoneOffset.UTC : loadZone(prefix.substring(prefix.indexOf('=') + 1));
     if (!words.isEmpty() && words.get(0).equalsIgnoreCase("@every")) {
       Config.require(prefix == null, "@every takes no time zone");
@@ -97,6 +99,19 @@ final class JobSchedule {
     }
     Config.require(found != NEVER, "the expression never matches in this time zone");
     return found;
+  }
+
+  /** Returns the local time of a scheduled time, or 0 for other times and without a zone. */
+  long localTime(long time) {
+    if (times instanceof Cron cron && namesZone && next(time - 1) == time) {
+      return cron.localTime(time);
+    }
+    return 0;
+  }
+
+  /** Returns whether a local time that occurs twice runs only once. */
+  boolean isFixed() {
+    return times instanceof Cron cron && cron.fixed;
   }
 
   /** Returns how the day fields combine, or null unless both are restricted. */
@@ -230,6 +245,15 @@ final class JobSchedule {
         }
       }
       return NEVER;
+    }
+
+    /** If a clock change has skipped the match, it precedes the time that the clock shows. */
+    long localTime(long scheduled) {
+      long local = Math.floorDiv(scheduled + offset(scheduled), 60) * 60;
+      while (!matchesBetween(local, local + 1)) {
+        local -= 60;
+      }
+      return local;
     }
 
     private boolean matchesDay(long epochDay) {
