@@ -18,7 +18,7 @@ from harness.procedures import LONG_TERMS, TERM_MS
 from harness.program import wait_for
 from harness.redis_setup import is_in_quorum, servers  # noqa: F401
 from harness.rest_calls import campaign, extend, leader_of, resign
-from harness.stored_data import AT_NOON, DAILY, DIRECTORY, STORES, Kubernetes
+from harness.stored_data import AT_NOON, DAILY, DIRECTORY, IN_BERLIN, STORES, Kubernetes
 
 # A date in the past shows immediately if a test depends on the current date.
 NOON = datetime.datetime(2026, 6, 1, 12, tzinfo=datetime.timezone.utc).timestamp()
@@ -106,6 +106,12 @@ class Recorder:
         self.electctl("run", AT_NOON, "report", "--", "true")
         self.expect_job("report")
 
+    def zoned_job(self):
+        """The attempt has a local time that differs from its period."""
+        self.electctl("run", IN_BERLIN, "invoices", "--", "true")
+        self.expect_job("invoices")
+        assert '"local_time":"2026-06-01T14:00:00.000Z"' in self.responses["/elections/default/invoices/checkpoint"]["value"]
+
     def failed_job(self):
         self.electctl("run", AT_NOON, "export", "--", "false", status=1)
         self.expect_job("export")
@@ -181,8 +187,8 @@ class Recorder:
 
 
 FEATURES = ("lease renewal options operator_options kept_options metadata checkpoint deleted_checkpoint periodic_job scheduled_job "
-            "failed_job paused_job library_job requested_job shard_group handover step_down disputed_lease paused_lease store_id "
-            "standby").split()
+            "zoned_job failed_job paused_job library_job requested_job shard_group handover step_down disputed_lease paused_lease "
+            "store_id standby").split()
 
 
 @pytest.fixture(autouse=True)

@@ -10,13 +10,14 @@ from harness.previous import ROOT
 from harness.procedures import LONG_TERMS, TERM_MS
 from harness.redis_setup import servers  # noqa: F401
 from harness.rest_calls import campaign, extend, resign
-from harness.stored_data import AT_NOON, DAILY, STORES, Kubernetes, Postgres, read_recording, recordings
+from harness.stored_data import AT_NOON, DAILY, IN_BERLIN, STORES, Kubernetes, Postgres, read_recording, recordings
 
 sys.path.append(str(ROOT / "clients/python/src"))
 from election_agent._job_record import format_record, parse_record  # noqa: E402
 
 # The jobs that have succeeded or are paused, and the exit status of `electctl run` for each.
-SKIPPED_JOBS = {"periodic_job": (DAILY, "backup", 0), "scheduled_job": (AT_NOON, "report", 0), "paused_job": (DAILY, "import", 73)}
+SKIPPED_JOBS = {"periodic_job": (DAILY, "backup", 0), "scheduled_job": (AT_NOON, "report", 0), "paused_job": (DAILY, "import", 73),
+                "zoned_job": (IN_BERLIN, "invoices", 0)}
 
 
 def for_each(*stores):

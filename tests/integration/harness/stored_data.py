@@ -13,6 +13,7 @@ from harness.redis_setup import make_cluster
 DIRECTORY = ROOT / "tests/stored_data"
 DAILY = "--once-per=24h"
 AT_NOON = "--schedule=0 12 * * *"
+IN_BERLIN = "--schedule=CRON_TZ=Europe/Berlin 0 14 * * *"  # also at noon in UTC, in summer
 
 
 def read_recording(file):
