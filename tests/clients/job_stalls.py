@@ -26,4 +26,4 @@ class PrivateAgent:
 
     def renews_for_a_term(self):
         [before] = wait_for(lambda: (count := self.renewals()) is not None and [count], "the agent's metrics")
-        wait_for(lambda: (self.renewals() or 0) >= before + RENEWALS_PER_TERM, "the agent to renew the lease for a term", 60)
+        wait_for(lambda: (self.renewals() or 0) >= before + RENEWALS_PER_TERM, "the agent to renew the lease for a term", 20)
