@@ -21,7 +21,7 @@ struct keeper {
     struct list tasks;
     /* The last lease whose run could not be added, and the cause. */
     uint64_t unprotected_token;
-    const char *unprotected_why;
+    const char *unprotected_cause;
     bool has_warned;
 };
 
@@ -366,10 +366,10 @@ void keeper_note_result(struct api_worker *worker, const struct election_request
             publish_deadline(run);
         }
     } else if (leads && request->op == OP_RENEW) {
-        const char *why = add(worker, request, file, timeout_ms);
-        if (why != NULL) {
+        const char *cause = add(worker, request, file, timeout_ms);
+        if (cause != NULL) {
             keeper->unprotected_token = request->lease.token;
-            keeper->unprotected_why = why;
+            keeper->unprotected_cause = cause;
         }
     }
     uv_mutex_unlock(&keeper->lock);
@@ -384,12 +384,12 @@ void keeper_note_checkpoint(struct api_worker *worker, const struct election_req
     uv_mutex_lock(&keeper->lock);
     kept_runs_note_checkpoint(keeper->runs, request);
     /* The warning waits for a write, because a delayed renewal can name the file of a run that has ended. */
-    if (keeper->unprotected_why != NULL && keeper->unprotected_token == request->token &&
+    if (keeper->unprotected_cause != NULL && keeper->unprotected_token == request->token &&
         !keeper->has_warned) {
         keeper->has_warned = true;
         log_warning("exec", "cannot watch a job's process; a run is repeated if it stalls for a term",
                     LOG_STR("kind", request->kind), LOG_STR("election", request->election),
-                    LOG_TEXT("why", keeper->unprotected_why));
+                    LOG_TEXT("why", keeper->unprotected_cause));
     }
     uv_mutex_unlock(&keeper->lock);
 }

@@ -524,7 +524,7 @@ static void a_run_that_cannot_be_watched_is_reported_once_at_its_write(void **st
     static const struct {
         const char *reference;
         size_t n_other_runs;
-        const char *why;
+        const char *cause;
     } rows[] = {
         {"4194305:3:random", 0, "it may have another PID namespace"},
         {"self:0:random", 0, "it may have another PID namespace"},
@@ -544,7 +544,7 @@ static void a_run_that_cannot_be_watched_is_reported_once_at_its_write(void **st
         write_record(RUNNING);
         write_record(RUNNING);
         assert_int_equal(logged("cannot watch a job's process"), 1);
-        assert_int_equal(logged(rows[i].why), 1);
+        assert_int_equal(logged(rows[i].cause), 1);
         assert_int_equal(validity_ms(), 0);
     }
 }
