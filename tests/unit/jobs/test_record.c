@@ -15,9 +15,10 @@
 #define CONTROLS       \
     TIME("next_at", 6) \
     TIME("requested_at", 7) TIME("paused_until", 8) TIME("retry_at", 9) "\"max_attempts\":2,"
-#define EXPLAINED_FAILURE FAILURE(TIME("local_time", 6) "\"error\":\"OSError\",")
+#define EXPLAINED_FAILURE FAILURE("\"error\":\"OSError\",")
 
 static const char release_0_3[] = HEAD "\"forgotten\":true,\"attempt\":" FAILURE("") "}}";
+static const char with_zone[] = HEAD "\"attempt\":" FAILURE(TIME("local_time", 6)) "}}";
 static const char complete[] =
     HEAD "\"runner\":\"service\"," CONTROLS "\"history\":\"srf\",\"attempt\":" EXPLAINED_FAILURE
          ",\"last_failure\":" EXPLAINED_FAILURE "}}";
@@ -31,7 +32,7 @@ static struct job_record parse(const char *text)
 
 static void every_member_is_written_back(void **state)
 {
-    const char *const texts[] = {release_0_3, complete};
+    const char *const texts[] = {release_0_3, with_zone, complete};
     for (size_t i = 0; i < ARRAY_LENGTH(texts); i++) {
         char text[JOB_RECORD_BYTES];
         struct job_record record = parse(texts[i]);
@@ -68,6 +69,7 @@ static void long_record_loses_details_in_order(void **state)
         char text[JOB_RECORD_BYTES];
         struct job_record full = parse(complete);
         unsigned percent = i % 2 == 0 ? 0 : i % 100;
+        full.attempt.local.us = i % 3 == 0 ? full.attempt.period.us : 0;
         fill(&rng, full.attempt.error, JOB_ERROR_BYTES, percent);
         fill(&rng, full.success.candidate, JOB_CANDIDATE_BYTES, percent);
         fill(&rng, full.success.host, JOB_HOST_BYTES, percent);
