@@ -182,6 +182,18 @@ def test_a_killed_runner_loses_its_job(bare_rig, start):
 
 
 @thorough
+@with_asyncio
+def test_a_runner_that_is_stopped_after_its_result_does_not_block_the_job(bare_rig, start):
+    store, slot = on_redis(bare_rig), owed(bare_rig.agent)
+    runner, other = (start(name, "unused", PrivateAgent(store).prefix, term=TERM, after_run="hang") for name in "ab")
+    other.add("report", slot.schedule)
+    runner.add("report", slot.schedule, "fail").supervise().expect("after_run")
+    has_result(bare_rig.agent, "failed", 1, 1, "a")
+    runner.pause()
+    other.supervise().wait_for(lambda: other.all("completed"), "the retry", 20)
+
+
+@thorough
 @in_python
 def test_a_stopped_leader_is_still_replaced(bare_rig, start):
     store = on_redis(bare_rig)

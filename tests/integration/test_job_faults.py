@@ -1,4 +1,5 @@
 """One request of `electctl run` or another multi-step command fails, while the lease stays valid and the store works."""
+import signal
 import subprocess
 
 import pytest
@@ -65,6 +66,35 @@ def test_a_short_failure_of_the_start_does_not_drop_a_run_that_cannot_wait(job, 
     run = job(DAILY, "--wait=0", at=proxy, command=WORK)
     assert run.ended_within(30) == 0 and fault.hits == 10 and run.output == ""
     assert read("work") == "x" and last_attempt(store) == ("succeeded", 1)
+
+
+def start_during_an_outage(job, proxy, clock, term):  # noqa: F811
+    """The outage begins at the write of the start, and has lasted for more than 5 seconds."""
+    writes = proxy.fail(START)
+    run = job(DAILY, "--wait=0", at=proxy, command=WORK, term=term)
+    clock.wait_for(lambda: writes.hits, "the write", 30)
+    faults = [writes, proxy.fail("")]
+    clock.wait_for(lambda: writes.hits > 40 or not run.running(), "8 seconds of retries", 30)
+    assert run.running(), run.output
+    return run, faults
+
+
+def test_a_run_that_cannot_wait_starts_after_an_outage_that_its_lease_survives(job, store, proxy, clock):  # noqa: F811
+    run, faults = start_during_an_outage(job, proxy, clock, "2m")
+    for fault in faults:
+        fault.end()
+    assert run.ended_within(30) == 0 and read("work") == "x" and last_attempt(store) == ("succeeded", 1)
+
+
+def test_the_retries_of_a_start_end_with_the_lease(job, proxy, clock):  # noqa: F811
+    run, _ = start_during_an_outage(job, proxy, clock, "30s")
+    assert run.ended_within(90) == UNAVAILABLE and read("work") == ""
+
+
+def test_a_signal_ends_the_retries_of_a_start(job, proxy, clock):  # noqa: F811
+    run, _ = start_during_an_outage(job, proxy, clock, "10m")
+    run.signal(signal.SIGTERM)
+    assert run.ended_within(60) in (128 + signal.SIGTERM, -signal.SIGTERM) and read("work") == ""
 
 
 @pytest.mark.parametrize("limit", [[], ["--attempts=1"]], ids=["unlimited", "limited"])

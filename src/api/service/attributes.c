@@ -34,6 +34,9 @@ static void on_done(struct election_request *request)
     if (request->op != OP_SET_OPTIONS && log != NULL) {
         change_log_checkpoint(log, request);
     }
+    if (request->op == OP_SET_CHECKPOINT && request->err == EA_OK) {
+        keeper_note_checkpoint(call->worker, request);
+    }
     if (request->err != EA_OK) {
         call_fail(call, request->err == EA_FULL ? EA_EXHAUSTED : request->err, failure_text(request));
     } else if (request->op == OP_GET_CHECKPOINT || request->op == OP_DELETE_CHECKPOINT) {
@@ -100,9 +103,6 @@ static void submit(struct election_request *request)
         (request->op == OP_DELETE_CHECKPOINT && check_deletion(request, &error) != EA_OK)) {
         call_fail(call, error.code, str_of(error.text));
     } else if (!by_leader || !control_reject_if_inactive(call)) {
-        if (request->op == OP_SET_CHECKPOINT) {
-            keeper_note_checkpoint(call->worker, request);
-        }
         admission_submit(call->worker, ADMISSION_UNARY, call, request);
     }
 }

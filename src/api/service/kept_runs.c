@@ -74,8 +74,13 @@ void kept_runs_note_checkpoint(struct kept_runs *runs, const struct election_req
     for (size_t i = 0; i < runs->n; i++) {
         struct kept_run *run = &runs->entries[i];
         struct job_record record;
-        if (run->token == write->token && run->started.us == 0 && is_for(run, write) &&
-            job_record_parse(write->checkpoint, &record) && record.attempt.result == JOB_RESULT_RUNNING) {
+        if (run->token != write->token || !is_for(run, write) ||
+            !job_record_parse(write->checkpoint, &record)) {
+            continue;
+        }
+        if (record.attempt.result != JOB_RESULT_RUNNING) {
+            run->keep_until = (struct mono){0}; /* The process can still stall, for example in after_run. */
+        } else if (run->started.us == 0) {
             run->period = record.attempt.period;
             run->previous_started = record.last_failure.started;
             run->keep_until = run->timeout_ms > 0 ? mono_add_ms(write->start, run->timeout_ms) : MONO_NEVER;

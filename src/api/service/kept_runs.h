@@ -39,7 +39,7 @@ struct kept_run {
     struct mono renewed;       /* The start of the last successful renewal or campaign. */
     struct mono last_request;  /* The library's last renewal or campaign, whatever its result. */
     struct mono awaited_until; /* Set while a renewal of the library is at the store. */
-    struct mono keep_until;    /* 0 before the attempt, and once it has been replaced or has timed out. */
+    struct mono keep_until;    /* 0 before the attempt, and after its result, replacement or timeout. */
     enum kept_run_drain drain;
     bool is_reported; /* The log shows the run as stalled. */
     struct wall period;
@@ -61,7 +61,7 @@ struct kept_run *kept_runs_add(struct kept_runs *runs, const struct election_req
 /* Returns the run of the request's election that has this file, or NULL. */
 struct kept_run *kept_runs_find(struct kept_runs *runs, const struct election_request *request,
                                 struct str file);
-/* Starts to keep a run if `write` stores its running attempt. */
+/* Starts to keep a run if `write` has stored its running attempt, and stops if it has stored the result. */
 void kept_runs_note_checkpoint(struct kept_runs *runs, const struct election_request *write);
 
 /* Records a successful renewal or campaign. */

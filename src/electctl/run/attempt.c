@@ -188,6 +188,35 @@ static void report_late_start(const struct run_state *run)
             period_label(&run->plan, &run->plan.next, next));
 }
 
+static bool is_store_reachable(const struct run_attempt *attempt)
+{
+    char text[ELECTION_TEXT_BYTES];
+    enum err err = job_read_checkpoint(attempt->leadership->election, text);
+    return err == EA_OK || err == EA_NOT_FOUND;
+}
+
+/*
+ * During an outage, this host could not release its lease to other hosts, so it retries while that lease lasts. The
+ * last write follows a successful read, so that the end of the outage is not missed.
+ */
+static enum err write_start(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES])
+{
+    const struct run_state *run = attempt->leadership->run;
+    char text[JOB_RECORD_BYTES];
+    job_record_format(&attempt->record, text);
+    for (bool is_last = false;;) {
+        enum err err = job_write_checkpoint(attempt->leadership->election, attempt->token, text, reason);
+        if (err == EA_OK || is_lease_lost(err) || err == EA_DENIED || is_last ||
+            attempt->must_stop(attempt)) {
+            return err;
+        }
+        (void)poll(NULL, 0, RECORD_RETRY_MS);
+        struct mono now = clock_mono(&clock_system);
+        is_last = !mono_before(now, mono_add_ms(attempt->began, START_RETRY_MS)) &&
+                  (!mono_before(now, run->period_end) || is_store_reachable(attempt));
+    }
+}
+
 enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[ELECTION_TEXT_BYTES])
 {
     const struct run_state *run = attempt->leadership->run;
@@ -197,7 +226,7 @@ enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[
     attempt->began = clock_mono(&clock_system);
     start_record(attempt, token, attempt->decision.attempts + 1);
     attempt->begun = attempt->record.attempt;
-    return write_record(attempt, START_RETRY_MS, reason);
+    return write_start(attempt, reason);
 }
 
 /* Ends the record's attempt as a failure that does not count against --attempts. */

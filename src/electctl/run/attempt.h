@@ -9,6 +9,8 @@
 
 struct run_attempt {
     struct leadership *leadership;
+    /* Called between the writes of a start. Returns true after a signal, or once the lease has ended. */
+    bool (*must_stop)(struct run_attempt *attempt);
     struct job_record record;
     struct plan_decision decision; /* result of the last attempt_read() */
     uint64_t token;                /* fencing token passed to attempt_begin() */
@@ -36,7 +38,7 @@ void attempt_restore(struct run_attempt *attempt, uint64_t token);
 
 /*
  * Records the start before the command runs, so that the attempt counts even if this host dies. A failed write is
- * retried for 5 seconds.
+ * retried for 5 seconds, and during an outage for as long as the lease lasts.
  */
 enum err attempt_begin(struct run_attempt *attempt, uint64_t token,
                        char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;

@@ -3,9 +3,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -66,9 +69,8 @@ void input_init(struct run_input *input, int source, bool may_restart)
     }
     input->method = choose_method(source, file.st_mode);
     input->is_socket = S_ISSOCK(file.st_mode);
-    if (input->method == INPUT_REWIND) {
-        input->start = lseek(source, 0, SEEK_CUR);
-    } else if (input->method == INPUT_UNREPEATABLE) {
+    input->mode = file.st_mode & ACCESSPERMS;
+    if (input->method == INPUT_UNREPEATABLE) {
         input->problem = "it is a socket for messages";
     } else if (input->method == INPUT_RELAY &&
                socketpair(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, input->holder) != 0) {
@@ -103,7 +105,7 @@ static void close_writer(struct run_input *input)
     }
 }
 
-static void close_pipe(struct run_input *input)
+static void close_attempt_fd(struct run_input *input)
 {
     close_writer(input);
     if (input->fd != input->source) {
@@ -127,10 +129,11 @@ static bool open_pipe(struct run_input *input)
     input->fd = ends[0];
     input->writer = ends[1];
     input->replayed = 0;
+    (void)fchmod(input->fd, input->mode); /* for a command that changes its user and opens /dev/stdin */
     input->pipe_bytes = fcntl(input->writer, F_SETPIPE_SZ, CHUNK_BYTES);
     if (input->pipe_bytes < 0 || fcntl(input->writer, F_SETFL, O_NONBLOCK) != 0 ||
         !watch(input, EPOLL_CTL_ADD, input->writer, EPOLLOUT) || !hold_writer(input)) {
-        close_pipe(input);
+        close_attempt_fd(input);
         return false;
     }
     return true;
@@ -254,17 +257,71 @@ bool input_relay(struct run_input *input)
     return true;
 }
 
+/* --- an input that is complete --- */
+
+/* If the source has no writer, saves the rest of it without consuming it. The input then needs no relay. */
+static bool save_rest(struct run_input *input)
+{
+    struct pollfd source = {.fd = input->source, .events = POLLRDHUP};
+    int n = 0;
+    if (poll(&source, 1, 0) != 1 || (source.revents & POLLERR) != 0 ||
+        ioctl(input->source, FIONREAD, &n) != 0) {
+        return false;
+    }
+    if (!input->is_socket) {
+        (void)fcntl(input->scratch[1], F_SETPIPE_SZ, fcntl(input->source, F_GETPIPE_SZ));
+    }
+    char *rest = mem_alloc((size_t)n + 1);
+    bool is_saved = n == 0 || read_source(input, rest, (size_t)n, false) == n;
+    if (is_saved) {
+        buf_add(&input->saved, rest, (size_t)n);
+        input->method = INPUT_COPY;
+        close_fd(&input->event_fd);
+    }
+    mem_free(rest);
+    return is_saved;
+}
+
+static bool open_copy(struct run_input *input)
+{
+    int copy = memfd_create("input", MFD_CLOEXEC);
+    if (copy < 0 || pwrite(copy, input->saved.p, input->saved.n, 0) != (ssize_t)input->saved.n) {
+        close_fd(&copy);
+        return false;
+    }
+    input->fd = copy;
+    return true;
+}
+
+/*
+ * The offset of the source may be shared with a caller that is still reading, as in a loop that starts electctl in
+ * the background. It is moved only if this user cannot open the file.
+ */
+static bool reopen_file(struct run_input *input)
+{
+    char path[32];
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", input->source);
+    int fd = open(path, (fcntl(input->source, F_GETFL) & O_ACCMODE) | O_CLOEXEC);
+    input->fd = fd >= 0 ? fd : input->source;
+    return lseek(input->fd, input->start, SEEK_SET) >= 0;
+}
+
 /* --- attempts --- */
 
 void input_begin(struct run_input *input)
 {
-    if (input->method != INPUT_RELAY || input->problem != NULL) {
+    if (input->has_begun || input->problem != NULL) {
         return;
     }
-    input->event_fd = epoll_create1(EPOLL_CLOEXEC);
-    if (!watch(input, EPOLL_CTL_ADD, input->source, EPOLLIN) ||
-        pipe2(input->scratch, O_CLOEXEC | O_NONBLOCK) != 0 || !open_pipe(input)) {
-        input->problem = no_relay;
+    input->has_begun = true;
+    if (input->method == INPUT_REWIND) {
+        input->start = lseek(input->source, 0, SEEK_CUR);
+    } else if (input->method == INPUT_RELAY) {
+        input->event_fd = epoll_create1(EPOLL_CLOEXEC);
+        if (!watch(input, EPOLL_CTL_ADD, input->source, EPOLLIN) ||
+            pipe2(input->scratch, O_CLOEXEC | O_NONBLOCK) != 0 || (!save_rest(input) && !open_pipe(input))) {
+            input->problem = no_relay;
+        }
     }
 }
 
@@ -272,15 +329,20 @@ void input_end(struct run_input *input)
 {
     size_t unread = input->offered > 0 ? unread_bytes(input) : 0;
     consume(input, unread < input->offered ? input->offered - unread : 0);
-    close_pipe(input);
+    close_attempt_fd(input);
 }
 
 bool input_repeat(struct run_input *input)
 {
-    if (input->method == INPUT_REWIND && lseek(input->source, input->start, SEEK_SET) < 0) {
-        input->problem = "the file cannot be rewound";
-    } else if (input->method == INPUT_RELAY && input->problem == NULL && !open_pipe(input)) {
+    if (input->problem != NULL) {
+        return false;
+    }
+    if (input->method == INPUT_RELAY && !save_rest(input) && !open_pipe(input)) {
         input->problem = no_relay;
+    } else if (input->method == INPUT_COPY && !open_copy(input)) {
+        input->problem = "cannot create a copy of it";
+    } else if (input->method == INPUT_REWIND && !reopen_file(input)) {
+        input->problem = "the file cannot be rewound";
     }
     return input->problem == NULL;
 }
@@ -289,7 +351,7 @@ void input_fini(struct run_input *input)
 {
     close_fd(&input->event_fd);
     close_fd(&input->writer);
-    close_pipe(input);
+    close_attempt_fd(input);
     for (int i = 0; i < 2; i++) {
         close_fd(&input->scratch[i]);
         close_fd(&input->holder[i]);

@@ -2,8 +2,9 @@
  * Gives every attempt of a job the same standard input. A retry that reads nothing, or only the rest of its
  * input, would often succeed. The supervisor owns the struct and uses it on its main thread.
  *
- * A file is rewound. A pipe or a stream socket is relayed through a pipe, and the bytes that the command has read
- * are saved for the next attempt. They leave the source only after the command has read them, because the rest
+ * A file is opened again. A pipe or a stream socket that has no writer is copied for the retries, and the first
+ * attempt inherits it. Any other is relayed through a pipe, and the bytes that the command has read are saved for the
+ * next attempt. They leave the source only after the command has read them, because the rest
  * may be meant for the caller, as in `... | while read; do electctl run ...; done`.
  */
 #pragma once
@@ -17,6 +18,7 @@ enum input_method {
     INPUT_INHERIT, /* nothing to repeat, as on a terminal */
     INPUT_REWIND,
     INPUT_RELAY,
+    INPUT_COPY, /* replaces INPUT_RELAY once `saved` has the whole input */
     INPUT_UNREPEATABLE,
 };
 
@@ -27,9 +29,11 @@ struct run_input {
     int event_fd;        /* readable when input_relay() has work; -1 unless the input is relayed */
     const char *problem; /* why the input cannot be repeated, or NULL */
     off_t start;         /* with INPUT_REWIND, the offset of the first attempt */
+    bool has_begun;
 
     /* With INPUT_RELAY: */
     bool is_socket;
+    mode_t mode;    /* the permissions of the source */
     int writer;     /* the other end of `fd`; -1 after the end of the input */
     int pipe_bytes; /* the capacity of that pipe */
     int scratch[2]; /* a pipe, through which a source that is a pipe is read without blocking */
@@ -48,7 +52,7 @@ struct run_input {
 void input_init(struct run_input *input, int source, bool may_restart);
 void input_fini(struct run_input *input);
 
-/* Prepares input->fd for the first attempt. */
+/* Prepares input->fd just before the first attempt starts. Later calls do nothing. */
 void input_begin(struct run_input *input);
 
 /* Relays what is available, without blocking. Returns false if the source has failed while it was being read. */

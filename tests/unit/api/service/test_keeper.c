@@ -236,7 +236,7 @@ static void write_record(const char *record)
     const struct fake_exchange *response =
         call(HTTP_METHOD_PUT, "/elections/default/e/checkpoint",
              "{\"leader\":\"a\",\"token\":%" PRIu64 ",\"value\":\"%s\"}", rig.token, escaped);
-    assert_int_equal(response->status, 200);
+    assert_int_equal(response->status, rig.store == STORE_FAILS ? 412 : 200);
     rig.n_requests = 0;
 }
 
@@ -366,6 +366,19 @@ static void only_a_running_attempt_at_a_private_agent_is_kept(void **state)
         if (has_first_lease() != rows[i].is_kept) {
             fail_msg("%s: the leader is \"%s\"", rows[i].name, leader());
         }
+    }
+}
+
+static void a_run_is_kept_until_its_result_is_stored(void **state)
+{
+    for (unsigned is_stored = 0; is_stored < 2; is_stored++) {
+        begin_row(state);
+        start_run(0);
+        rig.store = is_stored ? STORE_RESPONDS : STORE_FAILS;
+        write_record(RECORD(ATTEMPT("failed", "10", "13")));
+        rig.store = STORE_RESPONDS;
+        pass_ms(2 * TERM_MS);
+        assert_int_equal(has_first_lease(), !is_stored);
     }
 }
 
@@ -559,6 +572,7 @@ int main(void)
         TEST(an_outage_is_not_reported_as_a_stall),
         TEST(a_library_that_stalls_after_a_failed_renewal_keeps_its_lease),
         TEST(only_a_running_attempt_at_a_private_agent_is_kept),
+        TEST(a_run_is_kept_until_its_result_is_stored),
         TEST(a_reused_descriptor_does_not_keep_the_run),
         TEST(the_timeout_ends_the_renewals),
         TEST(the_next_agent_continues_the_run),

@@ -18,9 +18,11 @@
 static struct attempt_fixture {
     int64_t elapsed_s;
     char stored[ELECTION_TEXT_BYTES];
-    enum err errors[4]; /* The results of the next writes. Each write takes a second. */
+    enum err errors[10]; /* The results of the next writes. Each write takes a second. */
     size_t writes;
-    char mailed[2048]; /* The messages that are printed even without a terminal. */
+    int64_t outage_end_s; /* Until then, reads fail. */
+    int64_t stop_s;       /* When a signal arrives or the lease ends, or 0. */
+    char mailed[2048];    /* The messages that are printed even without a terminal. */
     struct run_state run;
     struct leadership leadership;
     struct run_attempt attempt;
@@ -51,6 +53,9 @@ void run_log(const struct run_state *run, enum run_log_level level, const char *
 
 enum err job_read_checkpoint(struct election *e, char out[ELECTION_TEXT_BYTES])
 {
+    if (fixture.outage_end_s > 0 && fixture.elapsed_s < fixture.outage_end_s) {
+        return EA_UNAVAILABLE;
+    }
     memcpy(out, fixture.stored, sizeof fixture.stored);
     return out[0] != '\0' ? EA_OK : EA_NOT_FOUND;
 }
@@ -72,13 +77,18 @@ static void read_record(void)
     assert_int_equal(attempt_read(&fixture.attempt, fixture.reason), EA_OK);
 }
 
+static bool must_stop(struct run_attempt *attempt)
+{
+    return fixture.elapsed_s == fixture.stop_s;
+}
+
 /* Starts a new process at this time, which reads the record. */
 static void invoke(int64_t at_s, int64_t once_per_s)
 {
     fixture.elapsed_s = at_s;
     fixture.run = (struct run_state){.election = "backup", .deadlines.term_ms = 2000};
     fixture.leadership.run = &fixture.run;
-    fixture.attempt = (struct run_attempt){.leadership = &fixture.leadership};
+    fixture.attempt = (struct run_attempt){.leadership = &fixture.leadership, .must_stop = must_stop};
     plan_once_per(&fixture.run.plan, fake_wall(NULL), once_per_s);
     read_record();
 }
@@ -105,6 +115,34 @@ static void expect_mail(const char *text)
         assert_string_equal(fixture.mailed, text);
     }
     fixture.mailed[0] = '\0';
+}
+
+static void a_start_is_written_again_for_5_seconds_and_during_an_outage(void **state)
+{
+    static const struct {
+        enum err err;
+        size_t failures;
+        int64_t outage_end_s;
+        int64_t stop_s;
+        int64_t period_end_s;
+        size_t writes;
+    } rows[] = {
+        {EA_EXHAUSTED, 5, 0, 0, 60, 6},    {EA_EXHAUSTED, 9, 0, 0, 60, 6},   {EA_UNAVAILABLE, 8, 8, 0, 60, 9},
+        {EA_UNAVAILABLE, 9, 60, 7, 60, 7}, {EA_UNAVAILABLE, 9, 60, 0, 6, 7}, {EA_DENIED, 9, 0, 0, 60, 1},
+        {EA_HELD, 9, 0, 0, 60, 1},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        fixture = (struct attempt_fixture){.stop_s = rows[i].stop_s};
+        invoke(0, DAY_S);
+        fixture.outage_end_s = rows[i].outage_end_s;
+        fixture.run.period_end.us = rows[i].period_end_s * 1000000;
+        for (size_t n = 0; n < rows[i].failures; n++) {
+            fixture.errors[n] = rows[i].err;
+        }
+        enum err err = attempt_begin(&fixture.attempt, TOKEN, fixture.reason);
+        assert_int_equal(fixture.writes, rows[i].writes);
+        assert_int_equal(err, rows[i].writes > rows[i].failures ? EA_OK : rows[i].err);
+    }
 }
 
 static void a_result_is_written_again_once_and_a_success_for_one_term(void **state)
@@ -216,6 +254,7 @@ static void a_checkpoint_that_is_not_a_record_is_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_start_is_written_again_for_5_seconds_and_during_an_outage),
         cmocka_unit_test(a_result_is_written_again_once_and_a_success_for_one_term),
         cmocka_unit_test(an_own_attempt_that_never_ran_is_not_counted),
         cmocka_unit_test(a_checkpoint_that_is_not_a_record_is_rejected),

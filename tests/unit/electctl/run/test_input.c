@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -145,9 +146,60 @@ static void a_file_is_rewound_to_its_first_offset(void **state)
     assert_int_equal(lseek(ends[0], 1, SEEK_SET), 1);
     input_init(&input, ends[0], true);
     input_begin(&input);
-    expect_input(&input, "bc$");
-    assert_true(repeat(&input));
-    expect_input(&input, "bc$");
+    expect_input(&input, "b");
+    for (int retries = 0; retries < 2; retries++) {
+        assert_true(repeat(&input));
+        expect_input(&input, "bc$");
+    }
+    assert_int_equal(lseek(ends[0], 0, SEEK_CUR), 2); /* the caller may still be reading */
+    finish(&input, ends);
+}
+
+/* A command that does not block, or reads only once, must find all of it. */
+static void a_complete_input_is_available_in_one_read(void **state)
+{
+    static const struct {
+        enum source_kind kind;
+        int ends_before_attempt;
+    } rows[] = {{FROM_PIPE, 0}, {FROM_STREAM, 0}, {FROM_PIPE, 1}, {FROM_STREAM, 1}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        static char text[30001], got[sizeof text];
+        struct run_input input;
+        int ends[2];
+        for (size_t n = 0; n < sizeof text - 1; n++) {
+            text[n] = (char)('a' + n % 23);
+        }
+        open_source(rows[i].kind, ends);
+        input_init(&input, ends[0], true);
+        produce(ends[1], text);
+        if (rows[i].ends_before_attempt == 1) {
+            input_begin(&input);
+            expect_input(&input, "abc");
+        }
+        (void)close(ends[1]);
+        ends[1] = -1;
+        input_begin(&input);
+        for (int attempt = rows[i].ends_before_attempt; attempt < 3; attempt++) {
+            assert_true(attempt == 0 ? input.fd == ends[0] : repeat(&input));
+            assert_int_equal(read(input.fd, got, sizeof got), sizeof text - 1);
+            assert_memory_equal(got, text, sizeof text);
+            assert_int_equal(read(input.fd, got, 1), 0);
+        }
+        finish(&input, ends);
+    }
+}
+
+static void the_relay_has_the_permissions_of_its_source(void **state)
+{
+    struct run_input input;
+    struct stat relay;
+    int ends[2];
+    open_source(FROM_PIPE, ends);
+    assert_int_equal(fchmod(ends[0], 0666), 0);
+    input_init(&input, ends[0], true);
+    input_begin(&input);
+    assert_int_equal(fstat(input.fd, &relay), 0);
+    assert_int_equal(relay.st_mode & ACCESSPERMS, 0666);
     finish(&input, ends);
 }
 
@@ -255,6 +307,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_kind_of_input_selects_the_method),
         cmocka_unit_test(a_file_is_rewound_to_its_first_offset),
+        cmocka_unit_test(a_complete_input_is_available_in_one_read),
+        cmocka_unit_test(the_relay_has_the_permissions_of_its_source),
         cmocka_unit_test(a_stream_is_repeated_and_only_what_was_read_is_consumed),
         cmocka_unit_test(a_command_may_enlarge_its_pipe),
         cmocka_unit_test(only_16_mib_are_saved),
