@@ -67,8 +67,8 @@ struct job_attempt {
     uint32_t number;
     struct wall period; /* the scheduled time, or the start of the --once-per period */
     /*
-     * The local date and time that `period` stands for, stored as if it were UTC. It identifies the run among hosts
-     * that have different time zone data. 0 in a record from before 1.3.0, and if the zone data does not matter.
+     * The local date and time that `period` stands for, stored as if it were UTC. It identifies the run among a
+     * service's replicas that have different time zone data. Only the libraries set it, after a success.
      */
     struct wall local;
     struct wall invoked;

@@ -27,10 +27,12 @@ JOB_FIELDS = ("election state schedule due_at last_success last_attempt last_fai
 SERVICE = """
 import sys
 from election_agent import Jobs
-def sweep(lease, scheduled_at):
-    raise ValueError
-jobs = Jobs(endpoints=sys.argv[1])
-jobs.add("sweep", "@every 10s", sweep)
+def run(lease, scheduled_at):
+    if result == "failed":
+        raise ValueError
+endpoint, name, schedule, result = sys.argv[1:]
+jobs = Jobs(endpoints=endpoint)
+jobs.add(name, schedule, run)
 jobs.supervise()
 sys.stdin.read()
 jobs.close()
@@ -108,8 +110,10 @@ class Recorder:
 
     def zoned_job(self):
         """The attempt has a local time that differs from its period."""
-        self.electctl("run", IN_BERLIN, "invoices", "--", "true")
-        self.expect_job("invoices")
+        schedule = IN_BERLIN.partition("=")[2]
+        missed = {"job": {"schedule": schedule, "due_at": "2026-06-01T13:00:00Z", "runner": "service"}}
+        self.electctl("checkpoints", "set", "invoices", json.dumps(missed))
+        self.run_service("invoices", schedule, "succeeded")
         assert '"local_time":"2026-06-01T14:00:00.000Z"' in self.responses["/elections/default/invoices/checkpoint"]["value"]
 
     def failed_job(self):
@@ -121,13 +125,16 @@ class Recorder:
         self.electctl("jobs", "pause", "import", "--for=30d")
         self.expect_job("import")
 
-    def library_job(self):
+    def run_service(self, job, schedule, result):
         source = next(parent for parent in released("electctl").parents if (parent / "meson.build").exists()) / "clients/python/src"
-        with subprocess.Popen([sys.executable, "-B", "-c", SERVICE, self.agent.url], env={**self.env, "PYTHONPATH": source},
+        with subprocess.Popen([sys.executable, "-B", "-c", SERVICE, self.agent.url, job, schedule, result], env={**self.env, "PYTHONPATH": source},
                               stdin=subprocess.PIPE) as service:
-            wait_for(lambda: '"failed"' in self.agent.json("GET", "/elections/default/sweep/checkpoint")[1].get("value", ""), "a failure")
+            wait_for(lambda: f'"{result}"' in self.agent.json("GET", f"/elections/default/{job}/checkpoint")[1].get("value", ""), "the result")
             service.communicate(timeout=60)
-        self.expect_job("sweep")
+        self.expect_job(job)
+
+    def library_job(self):
+        self.run_service("sweep", "@every 10s", "failed")
 
     def requested_job(self):
         """The request stays in the record, because no replica is running."""

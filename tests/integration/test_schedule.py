@@ -5,7 +5,6 @@ import datetime
 import json
 import os
 import random
-import shutil
 import socket
 import subprocess
 import time
@@ -173,22 +172,13 @@ def test_hosts_in_different_zones_are_reported(redis, monkeypatch):
     assert "hosts disagree about the period" in run_once(redis, "job", "--once-per=1d", *WORK)[1]
 
 
-def test_hosts_with_different_zone_data_run_a_daily_job_once(agent, clock, tmp_path):
-    def run(offset, day):
-        """The job starts at 02:00 on a host whose data for the zone has this UTC offset."""
-        zones = tmp_path / f"zones-{offset}"
-        (zones / "America").mkdir(parents=True, exist_ok=True)
-        shutil.copy(f"/usr/share/zoneinfo/Etc/GMT+{offset}", zones / "America/Vancouver")
-        clock.step_wall(january(day, 2 + offset).replace(tzinfo=datetime.timezone.utc).timestamp() - clock.time())
-        code, _, err = Electctl(agent).run("run", "job", "--schedule=CRON_TZ=America/Vancouver 0 2 * * *", "--grace=30m", *WORK, TZDIR=zones)
-        assert code == 0 and "no success" not in err
-
-    run(7, 5)
-    assert Electctl(agent).run("jobs", "pause", "job", "--for=1m")[0] == 0
-    run(8, 5)
-    assert read("work") == "x"
-    assert Electctl(agent).json("jobs")[1]["jobs"][0]["due_at"].startswith(f"{january(6, 10):%Y-%m-%dT%H}:30")
-    run(8, 6)
+@pytest.mark.parametrize("period", ["--schedule=0 2 * * *", "--once-per=1d"])
+def test_a_change_of_the_zone_drops_no_run_of_a_scheduler_that_keeps_its_time(agent, clock, period):
+    """The second start is in the local period of the first, so a local time cannot identify a command's run."""
+    hour = 9 if period.startswith("--schedule") else 7
+    for day, zone in (5, "Etc/GMT+7"), (6, "Etc/GMT+8"):
+        clock.step_wall(january(day, hour).replace(tzinfo=datetime.timezone.utc).timestamp() - clock.time())
+        assert Electctl(agent).run("run", "job", period, *WORK, TZ=zone)[0] == 0
     assert read("work") == "xx"
 
 

@@ -143,7 +143,7 @@ func (a attempt) members() fields {
 	if a.errorText != "" {
 		members["error"] = a.errorText
 	}
-	if a.localTime != 0 {
+	if a.localTime != 0 && a.result == "succeeded" { // it would only take space in a failure
 		members["local_time"] = a.localTime.format()
 	}
 	return members

@@ -179,7 +179,8 @@ function membersOf(attempt: Attempt): Members {
     started_at: formatTime(attempt.startedAt),
     duration_ms: attempt.durationMs,
     error: attempt.error || undefined,
-    local_time: optionalTime(attempt.localTime),
+    // It would only take space in a failure.
+    local_time: attempt.result === 'succeeded' ? optionalTime(attempt.localTime) : undefined,
   }
 }
 

@@ -156,18 +156,15 @@ void attempt_restore(struct run_attempt *attempt, uint64_t token)
     const struct run_state *run = attempt->leadership->run;
     enum plan_action action = attempt->decision.action;
     char reason[ELECTION_TEXT_BYTES];
-    uint64_t begun_token = attempt->token;
-    attempt->token = token;
-    if (!attempt->was_listed && (action == PLAN_SKIP || action == PLAN_PAUSED)) {
-        plan_restore(&run->plan, &attempt->record, action == PLAN_SKIP);
-        if (write_record(attempt, 0, reason) != EA_OK) {
-            run_log(run, RUN_ALWAYS, "cannot list the retired job \"%s\" again: %s", run->election, reason);
-        }
-    } else if (plan_postpone(&run->plan, &attempt->record) && write_record(attempt, 0, reason) != EA_OK) {
-        run_log(run, RUN_ALWAYS, "cannot update the due time of job \"%s\": %s; it may be listed as overdue",
-                run->election, reason);
+    if (attempt->was_listed || (action != PLAN_SKIP && action != PLAN_PAUSED)) {
+        return;
     }
-    attempt->token = begun_token;
+    plan_restore(&run->plan, &attempt->record, action == PLAN_SKIP);
+    attempt->token = token;
+    if (write_record(attempt, 0, reason) != EA_OK) {
+        run_log(run, RUN_ALWAYS, "cannot list the retired job \"%s\" again: %s", run->election, reason);
+    }
+    attempt->token = 0; /* no attempt has begun */
 }
 
 static void start_record(struct run_attempt *attempt, uint64_t token, uint32_t number)

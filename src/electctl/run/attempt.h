@@ -32,7 +32,7 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
 
 /*
  * Lists a retired job again if this invocation skips it or finds it paused, as a start would. A job that was retired
- * after the first read stays retired. Also stores the result of plan_postpone(). Blocks for up to 3 seconds.
+ * after the first read stays retired. Blocks for up to 3 seconds.
  */
 void attempt_restore(struct run_attempt *attempt, uint64_t token);
 

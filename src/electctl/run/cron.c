@@ -151,27 +151,13 @@ static bool is_repeated(time_t t, int64_t offset)
     return earlier > offset && utc_offset(t - (earlier - offset)) == earlier;
 }
 
-bool cron_is_fixed(const struct cron *cron)
-{
-    return !cron->wildcard[CRON_MINUTE] && !cron->wildcard[CRON_HOUR];
-}
-
-int64_t cron_local_time(const struct cron *cron, time_t scheduled)
-{
-    int64_t local = (scheduled + utc_offset(scheduled)) / MINUTE_S * MINUTE_S;
-    while (!matches_between(cron, local, local + 1)) {
-        local -= MINUTE_S;
-    }
-    return local;
-}
-
 /*
  * Finds the first scheduled time between `from` and `until`, inclusive. Each iteration advances to a match,
  * to midnight or to a clock change.
  */
 static bool find_first(const struct cron *cron, time_t from, time_t until, time_t *out)
 {
-    bool fixed = cron_is_fixed(cron);
+    bool fixed = !cron->wildcard[CRON_MINUTE] && !cron->wildcard[CRON_HOUR];
     int64_t offset = utc_offset(from - 1);
     while (from <= until) {
         int64_t local = from + offset;

@@ -49,15 +49,6 @@ enum err cron_parse(struct str text, struct cron *out, struct error *error) EA_M
 bool cron_next(const struct cron *cron, time_t t, time_t *out) EA_MUST_CHECK;
 bool cron_previous(const struct cron *cron, time_t t, time_t *out) EA_MUST_CHECK;
 
-/* Whether a local time that occurs twice runs only once. */
-bool cron_is_fixed(const struct cron *cron);
-
-/*
- * Returns the local time that a scheduled time stands for, as Unix time plus the UTC offset. If a clock change has
- * skipped the match, the result precedes the time that the clock shows.
- */
-int64_t cron_local_time(const struct cron *cron, time_t scheduled);
-
 /*
  * Returns the shortest interval between two scheduled times, or one day if all intervals are longer. Daylight
  * saving changes are ignored.

@@ -41,12 +41,6 @@ static time_t first_instant(int64_t local)
     return high;
 }
 
-int64_t once_per_local_time(time_t start, int64_t length_s)
-{
-    int64_t local = local_s(start);
-    return length_s <= HOUR_S ? 0 : local - local % length_s + MONDAY_S;
-}
-
 struct period once_per_period(time_t now, int64_t length_s)
 {
     int64_t local = local_s(now);

@@ -20,9 +20,3 @@ struct period {
  * 23 or 25 hours.
  */
 struct period once_per_period(time_t now, int64_t length_s);
-
-/*
- * Returns the local time that the start of a period stands for, as Unix time plus the UTC offset. Returns 0 for
- * periods of up to an hour, which are aligned to UTC.
- */
-int64_t once_per_local_time(time_t start, int64_t length_s);

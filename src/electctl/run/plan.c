@@ -29,11 +29,8 @@ static int64_t min(int64_t a, int64_t b)
 static struct plan_period aligned_period(time_t t, int64_t length_s)
 {
     struct period span = once_per_period(t, length_s);
-    return (struct plan_period){.at = span.start,
-                                .local_s = once_per_local_time(span.start, length_s),
-                                .span = span,
-                                .expected = span.end,
-                                .grace_ms = length_s * 100};
+    return (struct plan_period){
+        .at = span.start, .span = span, .expected = span.end, .grace_ms = length_s * 100};
 }
 
 void plan_once_per(struct job_plan *plan, struct wall invoked, int64_t length_s)
@@ -46,7 +43,6 @@ void plan_once_per(struct job_plan *plan, struct wall invoked, int64_t length_s)
                               .next = aligned_period(current.span.end, length_s),
                               .length_ms = length_s * 1000,
                               .is_once_per = true,
-                              .is_fixed = true,
                               .grace_ms = -1};
     if (length_s % DAY_S == 0) {
         (void)snprintf(plan->text, sizeof plan->text, "once per %dd", (int)(length_s / DAY_S));
@@ -70,7 +66,6 @@ static struct plan_period scheduled_period(const struct cron *cron, const time_t
 {
     return (struct plan_period){
         .at = times[1],
-        .local_s = cron_local_time(cron, times[1]),
         .span = {earliest_start(times[0], times[1]), earliest_start(times[1], times[2])},
         .expected = times[1] + cron->random_delay_s,
         .grace_ms = min((times[2] - times[1]) * 500, GRACE_MAX_MS)};
@@ -112,7 +107,6 @@ bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron
                               .current = scheduled_period(cron, current - 1),
                               .next = scheduled_period(cron, current),
                               .length_ms = (current[1] - current[0]) * 1000,
-                              .is_fixed = cron_is_fixed(cron),
                               .is_late =
                                   now - (current[0] + cron->random_delay_s) > (current[1] - current[0]) / 2,
                               .grace_ms = -1};
@@ -145,26 +139,6 @@ static bool has_same_text(const struct job_plan *plan, const struct job_record *
     struct str ours = str_of(plan->text);
     struct str theirs = str_of(record->schedule);
     return theirs.n > TEXT_CUT_BYTES ? str_starts(ours, theirs) : str_eq(ours, theirs);
-}
-
-/* Whether the last attempt has succeeded at the period's local time, by the zone data of its host. */
-static bool has_completed(const struct job_plan *plan, const struct plan_period *period,
-                          const struct job_record *record)
-{
-    const struct job_attempt *attempt = &record->attempt;
-    return attempt->result == JOB_RESULT_SUCCEEDED && period->local_s != 0 &&
-           attempt->local.us == period->local_s * SECOND_US && has_same_text(plan, record);
-}
-
-/*
- * Whether a host with other zone data has completed the current period before it began on this host. A schedule
- * that is not fixed repeats a local time, unless the hosts' times would alternate.
- */
-static bool has_run_earlier(const struct job_plan *plan, const struct job_record *record)
-{
-    int64_t period_us = record->attempt.period.us;
-    return has_completed(plan, &plan->current, record) && period_us < plan->current.at * SECOND_US &&
-           (plan->is_fixed || period_us > plan->previous.at * SECOND_US);
 }
 
 static bool is_mismatch(const struct job_plan *plan, const struct job_record *record)
@@ -211,7 +185,7 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
     struct plan_decision decision = {.action = PLAN_RUN,
                                      .future = future_success || future_attempt,
                                      .mismatch = is_mismatch(plan, record)};
-    if ((succeeded.us >= start_us && !future_success) || has_run_earlier(plan, record)) {
+    if (succeeded.us >= start_us && !future_success) {
         decision.action = PLAN_SKIP;
     } else if (attempt->invoked.us >= end_us && !future_attempt) {
         decision.action = PLAN_SUPERSEDED;
@@ -222,7 +196,7 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
             plan->attempts_max > 0 && attempt->number >= plan->attempts_max ? PLAN_EXHAUSTED : PLAN_RUN;
     } else if (contains(&plan->previous, succeeded)) {
         decision.doubled = plan->is_once_per && plan->invoked.us - succeeded.us < plan->length_ms * 1000 / 4;
-    } else if (!has_completed(plan, &plan->previous, record)) {
+    } else {
         /*
          * The previous period had no success. Warn only if the job becomes overdue before the current period
          * ends. With a long --grace, it becomes overdue later than that.
@@ -298,16 +272,6 @@ void plan_restore(const struct job_plan *plan, struct job_record *record, bool h
     job_text_set(record->schedule, sizeof record->schedule, plan->text);
 }
 
-bool plan_postpone(const struct job_plan *plan, struct job_record *record)
-{
-    struct wall due = due_time(plan, &plan->next, record->attempt.duration_ms);
-    if (!has_run_earlier(plan, record) || due.us <= record->due.us) {
-        return false;
-    }
-    record->due = due;
-    return true;
-}
-
 void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,
                 struct wall now)
 {
@@ -334,7 +298,6 @@ void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t
     struct job_attempt attempt = {.result = JOB_RESULT_RUNNING,
                                   .number = number,
                                   .period = {plan->current.at * SECOND_US},
-                                  .local = {plan->current.local_s * SECOND_US},
                                   .invoked = plan->invoked,
                                   .started = now};
     job_text_set(attempt.host, sizeof attempt.host, host);

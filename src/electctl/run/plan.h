@@ -13,8 +13,7 @@
  * `span` contains the invocation's start time.
  */
 struct plan_period {
-    time_t at;       /* the scheduled time, or the start of a --once-per period */
-    int64_t local_s; /* the local time that `at` stands for, or 0; see struct job_attempt */
+    time_t at; /* the scheduled time, or the start of a --once-per period */
     struct period span;
     time_t expected;  /* the job is overdue if it has not succeeded by this time plus --grace */
     int64_t grace_ms; /* the default for --grace is grace_ms plus the job's duration */
@@ -27,8 +26,7 @@ struct job_plan {
     struct plan_period next;
     int64_t length_ms; /* the --once-per length, or the time from current.at to next.at */
     bool is_once_per;
-    bool is_fixed; /* a local time that occurs twice runs only once */
-    bool is_late;  /* with --schedule: more than half of length_ms has passed since current.expected */
+    bool is_late; /* with --schedule: more than half of length_ms has passed since current.expected */
     char text[JOB_SCHEDULE_BYTES];
     /*
      * The next two members come from options. The caller sets them after plan_once_per() or plan_schedule().
@@ -78,12 +76,6 @@ struct wall plan_retry_time(const struct job_record *record);
 
 /* Ends the retirement of a job that does not start now. `has_succeeded` refers to the current period. */
 void plan_restore(const struct job_plan *plan, struct job_record *record, bool has_succeeded);
-
-/*
- * Moves the due time to this host's next period, if a host with other zone data has completed the current one.
- * That host has set an earlier due time, and may be gone. Returns whether the record has changed.
- */
-bool plan_postpone(const struct job_plan *plan, struct job_record *record);
 
 /* Updates the job's record for the start of attempt `number`. */
 void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,

@@ -182,6 +182,8 @@ def _to_json(record: Record) -> str:
 
 
 def _attempt_members(attempt: Attempt) -> dict[str, object]:
+    # It would only take space in a failure.
+    has_local_time = attempt.local_time and attempt.result == "succeeded"
     return {
         "result": attempt.result,
         "status": attempt.status,
@@ -192,7 +194,7 @@ def _attempt_members(attempt: Attempt) -> dict[str, object]:
         "started_at": format_time(attempt.started_at),
         "duration_ms": attempt.duration_ms,
         **({"error": attempt.error} if attempt.error else {}),
-        **({"local_time": format_time(attempt.local_time)} if attempt.local_time else {}),
+        **({"local_time": format_time(attempt.local_time)} if has_local_time else {}),
     }
 
 

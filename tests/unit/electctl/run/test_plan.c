@@ -10,11 +10,10 @@
 #include "base/random.h"
 #include "electctl/run/plan.h"
 
-#define MINUTE  INT64_C(60)
-#define HOUR    (60 * MINUTE)
-#define DAY     (24 * HOUR)
-#define BERLIN  "CET-1CEST,M3.5.0,M10.5.0/3"
-#define PACIFIC "PST8PDT,M3.2.0,M11.1.0"
+#define MINUTE INT64_C(60)
+#define HOUR   (60 * MINUTE)
+#define DAY    (24 * HOUR)
+#define BERLIN "CET-1CEST,M3.5.0,M10.5.0/3"
 
 static char stored[JOB_RECORD_BYTES];
 
@@ -266,90 +265,6 @@ static void doubled_runs_and_disagreements_are_detected(void **state)
     assert_true(succeed(scheduled("0 2 * * *", local(5, 6, 2, 0))).mismatch);
 }
 
-/* Without an expression, the job runs once per day. */
-static struct job_plan in_zone(const char *zone, const char *expression, int day, int hour, int minute)
-{
-    use_zone(zone);
-    time_t at = local(3, day, hour, minute);
-    return expression != NULL ? scheduled(expression, at) : periodic(DAY, at);
-}
-
-/* Each row has two versions of a zone's rules. March 8 has no 02:30 in PACIFIC. */
-static void local_time_runs_once_with_any_zone_data(void **state)
-{
-    static const struct {
-        const char *first_zone;
-        const char *second_zone;
-        const char *expression;
-        int day;
-        int hour;
-        int minute;
-        enum job_result first;
-        enum plan_action second;
-    } rows[] = {
-        {"MST7", "PST8", "0 2 * * *", 2, 2, 0, JOB_RESULT_SUCCEEDED, PLAN_SKIP},
-        {"MST7", "PST8", "0 2 * * *", 2, 2, 0, JOB_RESULT_FAILED, PLAN_RUN},
-        {"MST7", "PST8", "0 2 * * *", 2, 2, 0, JOB_RESULT_RUNNING, PLAN_RUN},
-        {"MST7", "PST8", "0 2,3 * * *", 2, 3, 0, JOB_RESULT_SUCCEEDED, PLAN_SKIP},
-        {"MST7", "PST8", "0 */2 * * *", 2, 2, 0, JOB_RESULT_SUCCEEDED, PLAN_SKIP},
-        {"MST7", "PST8", "0 * * * *", 2, 2, 0, JOB_RESULT_SUCCEEDED, PLAN_RUN},
-        {"MST7", "PST8", "*/15 9-17 * * *", 2, 12, 0, JOB_RESULT_SUCCEEDED, PLAN_RUN},
-        {"IST-5:30", "PKT-5", "0 * * * *", 2, 2, 0, JOB_RESULT_SUCCEEDED, PLAN_SKIP},
-        {"LINT-14", "HST10", "0 2 * * *", 2, 2, 0, JOB_RESULT_SUCCEEDED, PLAN_SKIP},
-        {"MST7", PACIFIC, "30 2 * * *", 8, 2, 30, JOB_RESULT_SUCCEEDED, PLAN_SKIP},
-        {"MST7", "PST8", NULL, 2, 0, 0, JOB_RESULT_SUCCEEDED, PLAN_SKIP},
-    };
-    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        const char *expression = rows[i].expression;
-        stored[0] = '\0';
-        invoke(in_zone(rows[i].first_zone, expression, rows[i].day, rows[i].hour, rows[i].minute),
-               rows[i].first);
-        struct job_plan second =
-            in_zone(rows[i].second_zone, expression, rows[i].day, rows[i].hour, rows[i].minute);
-        assert_int_equal(succeed(second).action, rows[i].second);
-        second = in_zone(rows[i].second_zone, expression, rows[i].day + 1, rows[i].hour, rows[i].minute);
-        assert_int_equal(succeed(second).action, PLAN_RUN);
-    }
-}
-
-static void local_time_of_another_schedule_or_release_skips_nothing(void **state)
-{
-    succeed(in_zone("MST7", "0 2 * * *", 2, 2, 0));
-    assert_int_equal(succeed(in_zone("PST8", "0 2,14 * * *", 2, 2, 0)).action, PLAN_RUN);
-    succeed(in_zone("MST7", "0 2 * * *", 3, 2, 0));
-    struct job_record r = record();
-    r.attempt.local.us = 0;
-    job_record_format(&r, stored);
-    assert_int_equal(succeed(in_zone("PST8", "0 2 * * *", 3, 2, 0)).action, PLAN_RUN);
-}
-
-static void hourly_job_runs_in_a_repeated_hour(void **state)
-{
-    use_zone(PACIFIC);
-    time_t first = local(11, 1, 0, 0) + HOUR;
-    succeed(scheduled("0 * * * *", first));
-    assert_int_equal(succeed(scheduled("0 * * * *", first + HOUR)).action, PLAN_RUN);
-    stored[0] = '\0';
-    succeed(periodic(HOUR, first));
-    assert_int_equal(succeed(periodic(HOUR, first + HOUR)).action, PLAN_RUN);
-}
-
-static void skipped_local_time_is_neither_overdue_nor_missed(void **state)
-{
-    succeed(in_zone("MST7", "0 9-17 * * *", 2, 13, 0));
-    struct job_plan plan = in_zone("PST8", "0 9-17 * * *", 2, 13, 0);
-    struct job_record r = record();
-    assert_int_equal(state_at(local(3, 2, 14, 0), false), JOB_OVERDUE);
-    assert_true(plan_postpone(&plan, &r));
-    assert_false(plan_postpone(&plan, &r));
-    job_record_format(&r, stored);
-    assert_int_equal(state_at(local(3, 2, 14, 30), false), JOB_OK);
-    assert_int_equal(state_at(local(3, 2, 14, 31), false), JOB_OVERDUE);
-    plan = in_zone("PST8", "0 9-17 * * *", 2, 14, 0);
-    assert_false(plan_postpone(&plan, &r));
-    assert_false(succeed(plan).missed);
-}
-
 static void set_controls(time_t paused_until, time_t requested, enum job_runner runner)
 {
     struct job_record r = record();
@@ -546,10 +461,6 @@ int main(void)
         cmocka_unit_test_setup(wrong_clock_has_no_lasting_effect, reset),
         cmocka_unit_test_setup(slightly_fast_clock_does_not_repeat_the_job, reset),
         cmocka_unit_test_setup(doubled_runs_and_disagreements_are_detected, reset),
-        cmocka_unit_test_setup(local_time_runs_once_with_any_zone_data, reset),
-        cmocka_unit_test_setup(local_time_of_another_schedule_or_release_skips_nothing, reset),
-        cmocka_unit_test_setup(hourly_job_runs_in_a_repeated_hour, reset),
-        cmocka_unit_test_setup(skipped_local_time_is_neither_overdue_nor_missed, reset),
         cmocka_unit_test_setup(pause_postpones_a_run_and_excuses_missed_ones, reset),
         cmocka_unit_test_setup(runs_maintain_the_history_and_the_request, reset),
         cmocka_unit_test_setup(requested_run_is_no_disagreement, reset),

@@ -108,7 +108,7 @@ final class JobRecord implements Cloneable {
       if (!error.isEmpty()) {
         members.put("error", error);
       }
-      if (localTime != 0) {
+      if (localTime != 0 && result.equals("succeeded")) { // it would only take space in a failure
         members.put("local_time", formatTime(localTime));
       }
       return members;
