@@ -91,7 +91,7 @@ def keeps_its_first_lease(rig, start, *store):
     runner, agent, other = stopped_runner(rig, start, *store)
     first = lease(rig.agent)["token"]
     agent.renews_for_a_term()
-    runner.wait_for(lambda: re.search(rf"{STALLED}.*report.*{runner.pid}", runner.output), "the warning")
+    runner.wait_for(lambda: re.search(rf"{STALLED}.*report.*{runner.pid}", runner.output), "the report of the stall")
     assert lease(rig.agent)["token"] == first
     runner.go_on()
     runner.wait_for(lambda: RECOVERED in runner.output, "the library to renew again")
@@ -225,7 +225,7 @@ def test_a_blocked_worker_of_a_node_cluster_keeps_its_job(bare_rig, tmp_path, st
     service = bare_rig.spawn(*agent.prefix, "node", "main.mjs", TERM_MS=TERM, SCHEDULE="@every 2s", EA_DRIVER=store, EA_EMBEDDED_PATH=tmp_path / "db")
     worker = service.wait_for(lambda: re.search(r"started in (\d+)", service.output), "a run", 60)[1]
     agent.renews_for_a_term()
-    service.wait_for(lambda: re.search(rf"{STALLED}.*{worker}", service.output), "the warning")
+    service.wait_for(lambda: re.search(rf"{STALLED}.*{worker}", service.output), "the report of the stall")
     assert service.output.count("started in") == 1
 
     os.kill(int(worker), signal.SIGKILL)  # its shell and the primary live on

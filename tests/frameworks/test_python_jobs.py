@@ -85,7 +85,7 @@ def test_a_gunicorn_worker_in_a_c_call_keeps_its_job_under_exec(bare_rig, option
     replica = pypi.spawn(bare_rig, command)
     stalled = replica.wait_for(lambda: re.search(r"started .* in (\d+)", replica.output), "a run to start", recipes.STARTUP)[1]
     agent.renews_for_a_term()
-    replica.wait_for(lambda: re.search(f"{STALLED}.*{stalled}", replica.output), "the warning")
+    replica.wait_for(lambda: re.search(f"{STALLED}.*{stalled}", replica.output), "the report of the stall")
     assert len(runs(replica, "started")) == 1
 
     os.kill(int(stalled), signal.SIGKILL)  # as Gunicorn does at its timeout

@@ -36,6 +36,7 @@ struct api_options {
     struct change_log *change_log; /* Optional. Logs leader changes, and must outlive the API. */
     struct closing *closing;       /* NULL unless the agent is private. Must outlive the API. */
     struct kept_runs *kept_runs;   /* Likewise. */
+    bool has_default_log_level;    /* A private agent then also logs stalls, which are not warnings. */
     struct loop **loops; /* The workers' loops, in the same order as the store's. The array is copied. */
     unsigned n_workers;
     int64_t min_term_ms;          /* The lease.min_term setting. */

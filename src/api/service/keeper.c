@@ -38,10 +38,15 @@ struct keeper_task {
     int32_t drain_ms;
 };
 
-static void log_run(const struct kept_run *run, const char *message)
+/* A stall is no warning, because a healthy job can block its process. Like a leader change, it is shown by default. */
+static void log_run(const struct api *api, enum log_level level, const struct kept_run *run,
+                    const char *message)
 {
-    log_warning("exec", message, LOG_TEXT("kind", run->kind), LOG_TEXT("election", run->election),
-                LOG_UINT("pid", run_file_pid(run->file)));
+    const struct log_field fields[] = {LOG_TEXT("kind", run->kind), LOG_TEXT("election", run->election),
+                                       LOG_UINT("pid", run_file_pid(run->file))};
+    if (api->options.has_default_log_level || log_enabled(level)) {
+        log_write(level, "exec", message, fields, ARRAY_LENGTH(fields));
+    }
 }
 
 /* Also follows the library's own renewal, whose response a busy process can read too late. Needs the lock. */
@@ -153,7 +158,8 @@ static void hold(struct keeper_task *task, const struct election_request *reques
         atomic_fetch_add_explicit(&worker->api->stalled_renewals, 1, memory_order_relaxed);
     }
     if (reports) {
-        log_run(&task->run, "job's process is stalled; no other replica starts the job while its run exists");
+        log_run(worker->api, LOG_INFO, &task->run,
+                "job's process is stalled; no other replica starts the job while its run exists");
     }
     if (kept_run_has_first_lease(&task->run) || task->run.token == task->run.checked_token) {
         wait_to_retry(task);
@@ -244,7 +250,8 @@ static void report_timeout(struct keeper_task *task, struct mono now)
 {
     const struct kept_run *run = &task->run;
     if (run->keep_until.us != 0 && !mono_before(now, kept_run_late_at(run, run->last_request))) {
-        log_run(run, "stalled job has exceeded its timeout; a retry may overlap with it");
+        log_run(task->worker->api, LOG_WARNING, run,
+                "stalled job has exceeded its timeout; a retry may overlap with it");
         stop_keeping(task);
     }
 }
@@ -320,7 +327,7 @@ bool keeper_note_request(struct api_worker *worker, struct election_request *req
         }
         if (run->is_reported) {
             run->is_reported = false;
-            log_run(run, "job's process is no longer stalled");
+            log_run(worker->api, LOG_INFO, run, "job's process is no longer stalled");
         }
     }
     uv_mutex_unlock(&keeper->lock);

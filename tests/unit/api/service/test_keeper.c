@@ -87,6 +87,7 @@ static int set_up(void **state)
     rig.leases = closing_leases_new();
     rig.closing = closing_new(rig.leases);
     fixture_restart(rig.fx, make_private);
+    log_set_level(LOG_INFO);
     log_set_sink(&(struct log_sink){.write = keep_line});
     return 0;
 }
@@ -280,6 +281,24 @@ static void a_stalled_run_keeps_its_lease_and_is_reported_once(void **state)
     assert_int_equal(logged(RECOVERED), 1);
     pass_ms(2 * TERM_MS);
     assert_int_equal(logged(STALLED), 2);
+}
+
+static void a_stall_is_no_warning_but_is_logged_unless_the_operator_raises_the_level(void **state)
+{
+    static const struct {
+        enum log_level level;
+        bool is_default;
+        unsigned lines;
+    } rows[] = {{LOG_WARNING, true, 1}, {LOG_WARNING, false, 0}, {LOG_INFO, false, 1}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        begin_row(state);
+        log_set_level(rows[i].level);
+        rig.fx->api->options.has_default_log_level = rows[i].is_default;
+        start_run(0);
+        pass_ms(2 * TERM_MS);
+        assert_int_equal(logged(STALLED), rows[i].lines);
+        assert_int_equal(logged("warning"), 0);
+    }
 }
 
 static void a_punctual_library_causes_no_request_and_no_report(void **state)
@@ -568,6 +587,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(a_stalled_run_keeps_its_lease_and_is_reported_once),
+        TEST(a_stall_is_no_warning_but_is_logged_unless_the_operator_raises_the_level),
         TEST(a_punctual_library_causes_no_request_and_no_report),
         TEST(an_outage_is_not_reported_as_a_stall),
         TEST(a_library_that_stalls_after_a_failed_renewal_keeps_its_lease),
