@@ -42,12 +42,53 @@ if (cluster.isPrimary) {
   jobs.supervise()
 }
 """
+# The report returns in time. Other code then blocks the event loop before the result is sent.
+BLOCKED_AFTER_RETURN = """
+import { execSync } from 'node:child_process'
+import { Jobs } from 'election-agent-client'
+
+const { promise: returned, resolve } = Promise.withResolvers()
+const jobs = new Jobs({ termMs: Number(process.env.TERM_MS) })
+jobs.add('report', '@every 1s', () => resolve(), { timeoutMs: 2000 })
+jobs.supervise()
+await returned
+for (let i = 0; i < 20; i++) await 0
+execSync('echo blocked; until [ -e go-on ]; do sleep 0.1; done', { stdio: 'inherit' })
+"""
+# The first worker is terminated during its run.
+WORKERS = """
+import { Worker, isMainThread, parentPort } from 'node:worker_threads'
+import { Jobs } from 'election-agent-client'
+
+const start = () => new Worker(new URL(import.meta.url))
+if (isMainThread) {
+  const first = start().on('message', async () => {
+    await first.terminate()
+    start().on('message', () => console.log('retried'))
+  })
+} else {
+  const jobs = new Jobs({ termMs: Number(process.env.TERM_MS) })
+  jobs.add('report', '@every 1s', () => new Promise(() => parentPort.postMessage('started')))
+  jobs.supervise()
+}
+"""
 # Changing the user has the same effect on /proc, but only root can do that.
 NOT_DUMPABLE = """
-import ctypes, election_agent
-ctypes.CDLL(None).prctl(4, 0, 0, 0, 0)
+import ctypes, sys, time, election_agent
+
+def hide():
+    ctypes.CDLL(None).prctl(4, 0, 0, 0, 0)
+
+def report(lease, at):
+    hide()
+    print("ran", flush=True)
+    if sys.argv[1] == "run":
+        time.sleep(600)
+
+if sys.argv[1] == "startup":
+    hide()
 jobs = election_agent.Jobs()
-jobs.add("report", "@every 1s", lambda lease, at: print("ran", flush=True))
+jobs.add("report", "@every 1s", report)
 jobs.run()
 """
 
@@ -216,11 +257,34 @@ def test_a_healthy_run_needs_no_renewal_by_the_agent(bare_rig, start):
     assert agent.renewals() == 0 and "exec:" not in runner.output
 
 
+def write_module(directory, source):
+    (directory / "node_modules").symlink_to(sdk.library("typescript") / "node_modules")
+    (directory / "main.mjs").write_text(source)
+
+
+@thorough
+def test_a_node_job_that_has_returned_in_time_is_kept_beyond_its_timeout(bare_rig, tmp_path):
+    write_module(tmp_path, BLOCKED_AFTER_RETURN)
+    agent = PrivateAgent("--store=memory")
+    service = bare_rig.spawn(*agent.prefix, "node", "main.mjs", TERM_MS=TERM)
+    service.wait_for(lambda: "blocked" in service.log, "the event loop to block", 60)
+    agent.renews_for_a_term()
+    assert "timeout" not in service.output
+
+
+@thorough
+@pytest.mark.parametrize("runtime", ["node", "bun"])
+def test_a_terminated_worker_thread_loses_its_job(bare_rig, tmp_path, runtime):
+    write_module(tmp_path, WORKERS)
+    command = sdk.javascript_runtime("bun") if runtime == "bun" else ["node"]
+    service = bare_rig.spawn(*PrivateAgent("--store=memory").prefix, *command, "main.mjs", TERM_MS=TERM)
+    service.wait_for(lambda: "retried" in service.log, "another worker to run the job", 20)
+
+
 @thorough
 @pytest.mark.parametrize("store", ["memory", "embedded"])
 def test_a_blocked_worker_of_a_node_cluster_keeps_its_job(bare_rig, tmp_path, store):
-    (tmp_path / "node_modules").symlink_to(sdk.library("typescript") / "node_modules")
-    (tmp_path / "main.mjs").write_text(CLUSTER)
+    write_module(tmp_path, CLUSTER)
     agent = PrivateAgent()
     service = bare_rig.spawn(*agent.prefix, "node", "main.mjs", TERM_MS=TERM, SCHEDULE="@every 2s", EA_DRIVER=store, EA_EMBEDDED_PATH=tmp_path / "db")
     worker = service.wait_for(lambda: re.search(r"started in (\d+)", service.output), "a run", 60)[1]
@@ -235,10 +299,11 @@ def test_a_blocked_worker_of_a_node_cluster_keeps_its_job(bare_rig, tmp_path, st
     assert service.wait_for(lambda: re.search(r"valid: (\w+)", service.output), "the run to end")[1] == "true"
 
 
-def test_a_process_that_the_agent_cannot_inspect_runs_its_jobs_and_is_reported_once(bare_rig):
+@pytest.mark.parametrize("hidden_from, runs", [("startup", 2), ("run", 1)])
+def test_a_process_that_the_agent_cannot_inspect_runs_its_jobs_and_is_reported_once(bare_rig, hidden_from, runs):
     as_in_a_container = ["setpriv", "--bounding-set=-sys_ptrace"] if os.getuid() == 0 else []
-    service = bare_rig.spawn(*as_in_a_container, BUILD / "election-agent", "exec", "--store=memory", "--", sdk.python(), "-c", NOT_DUMPABLE,
+    service = bare_rig.spawn(*as_in_a_container, BUILD / "election-agent", "exec", "--store=memory", "--", sdk.python(), "-c", NOT_DUMPABLE, hidden_from,
                              PYTHONPATH=sdk.library("python"))
-    service.wait_for(lambda: service.log.count("ran") >= 2, "two runs", 60)
+    service.wait_for(lambda: service.log.count("ran") >= runs and "cannot watch a job's process" in service.output, "the runs and the warning", 20)
     [warning] = [line for line in service.log if line != "ran"]
-    assert "cannot watch a job's process" in warning and "another user than the agent" in warning
+    assert "another user than the agent" in warning

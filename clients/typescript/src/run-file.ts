@@ -1,7 +1,8 @@
 // Lets a private agent keep a job's lease while this process is too busy to renew it.
 import { randomBytes } from 'node:crypto'
-import { closeSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs'
+import { closeSync, ftruncateSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
+import { isMainThread } from 'node:worker_threads'
 
 import { messageOf } from './errors.js'
 import type { Config } from './options.js'
@@ -59,6 +60,7 @@ export class RunFile {
     timeoutMs = Infinity,
     directories = ['/dev/shm', tmpdir()],
   ): RunFile | undefined {
+    if ('Bun' in globalThis && !isMainThread) return undefined // the file would outlive the worker
     const errors: string[] = []
     for (const directory of directories) {
       try {
@@ -79,6 +81,12 @@ export class RunFile {
     const elapsed = this.#created() // first, so that a pause cannot make the deadline stale
     readSync(this.#fd, this.#header, 0, HEADER_BYTES, 0)
     return Math.max(0, Number(this.#header.readBigUInt64BE()) - elapsed)
+  }
+
+  /** Lets the agent keep the run beyond its timeout, because only the result remains to be stored. */
+  liftTimeout(): void {
+    if (this.#fd === undefined || !this.timeoutMs) return
+    ftruncateSync(this.#fd, HEADER_BYTES + this.reference.length + 1) // needs no free space
   }
 
   close(): void {

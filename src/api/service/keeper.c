@@ -15,6 +15,8 @@
 /* The longest time between two checks of a file. With a long term, ended runs would otherwise fill the table. */
 #define CHECK_MAX_MS 1000
 
+static const char denied[] = "the process has another user than the agent, or is not dumpable";
+
 struct keeper {
     uv_mutex_t lock; /* Protects the other fields. */
     struct kept_runs *runs;
@@ -46,6 +48,16 @@ static void log_run(const struct api *api, enum log_level level, const struct ke
                                        LOG_UINT("pid", run_file_pid(run->file))};
     if (api->options.has_default_log_level || log_enabled(level)) {
         log_write(level, "exec", message, fields, ARRAY_LENGTH(fields));
+    }
+}
+
+/* Needs the lock. */
+static void warn_unprotected(struct keeper *keeper, struct str kind, struct str election, const char *cause)
+{
+    if (!keeper->has_warned) {
+        keeper->has_warned = true;
+        log_warning("exec", "cannot watch a job's process; a run is repeated if it stalls for a term",
+                    LOG_STR("kind", kind), LOG_STR("election", election), LOG_TEXT("why", cause));
     }
 }
 
@@ -245,11 +257,17 @@ static void renew(struct keeper_task *task)
     }
 }
 
-/* A library that is not late reports the timeout itself. */
-static void report_timeout(struct keeper_task *task, struct mono now)
+static void on_timeout(struct keeper_task *task, struct mono now)
 {
     const struct kept_run *run = &task->run;
-    if (run->keep_until.us != 0 && !mono_before(now, kept_run_late_at(run, run->last_request))) {
+    if (run_file_has_returned(run->file)) {
+        uv_mutex_lock(&task->keeper->lock);
+        if (task->entry->keep_until.us != 0) { /* The result may just have been stored. */
+            task->entry->keep_until = MONO_NEVER;
+        }
+        uv_mutex_unlock(&task->keeper->lock);
+    } else if (!mono_before(now, kept_run_late_at(run, run->last_request))) {
+        /* A library that is not late reports the timeout itself. */
         log_run(task->worker->api, LOG_WARNING, run,
                 "stalled job has exceeded its timeout; a retry may overlap with it");
         stop_keeping(task);
@@ -271,6 +289,9 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     struct mono now = loop_now(loop);
     enum err err = run_file_check(task->entry->file);
     uv_mutex_lock(&keeper->lock);
+    if (err == EA_DENIED && mono_before(now, task->entry->keep_until)) {
+        warn_unprotected(keeper, str_of(task->entry->kind), str_of(task->entry->election), denied);
+    }
     if (err == EA_NOT_FOUND || err == EA_DENIED) {
         task->entry->is_used = false;
         task_free(task);
@@ -285,7 +306,9 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     if (mono_before(now, late)) {
         wait_until(task, late);
     } else if (!mono_before(now, run->keep_until)) {
-        report_timeout(task, now);
+        if (run->keep_until.us != 0) {
+            on_timeout(task, now);
+        }
         wait_to_retry(task);
     } else if (err == EA_OK && run->drain != KEPT_RUN_DRAINED &&
                readiness_state(task->worker->api) == READINESS_ACTIVE) {
@@ -342,7 +365,7 @@ static const char *add(struct api_worker *worker, const struct election_request 
     (void)snprintf(reference, sizeof reference, "%.*s", STR_ARG(file));
     enum err err = run_file_check(reference);
     if (err == EA_DENIED) {
-        return "the process has another user than the agent, or is not dumpable";
+        return denied;
     }
     if (err == EA_NOT_FOUND) {
         return "the process is not in the agent's /proc; it may have another PID namespace";
@@ -391,12 +414,8 @@ void keeper_note_checkpoint(struct api_worker *worker, const struct election_req
     uv_mutex_lock(&keeper->lock);
     kept_runs_note_checkpoint(keeper->runs, request);
     /* The warning waits for a write, because a delayed renewal can name the file of a run that has ended. */
-    if (keeper->unprotected_cause != NULL && keeper->unprotected_token == request->token &&
-        !keeper->has_warned) {
-        keeper->has_warned = true;
-        log_warning("exec", "cannot watch a job's process; a run is repeated if it stalls for a term",
-                    LOG_STR("kind", request->kind), LOG_STR("election", request->election),
-                    LOG_TEXT("why", keeper->unprotected_cause));
+    if (keeper->unprotected_cause != NULL && keeper->unprotected_token == request->token) {
+        warn_unprotected(keeper, request->kind, request->election, keeper->unprotected_cause);
     }
     uv_mutex_unlock(&keeper->lock);
 }

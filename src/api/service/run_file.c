@@ -44,7 +44,7 @@ static enum err open_file(const char *reference, int *fd)
     struct stat status;
     enum err err = EA_NOT_FOUND;
     if (fstat(handle, &status) == 0 && S_ISREG(status.st_mode) && status.st_nlink == 0 &&
-        (size_t)status.st_size == HEADER_BYTES + n) {
+        ((size_t)status.st_size == HEADER_BYTES + n || (size_t)status.st_size == HEADER_BYTES + n + 1)) {
         (void)snprintf(path, sizeof path, "/proc/self/fd/%d", handle);
         *fd = open(path, O_RDWR | O_CLOEXEC);
         err = *fd >= 0 ? EA_OK : failure();
@@ -52,7 +52,7 @@ static enum err open_file(const char *reference, int *fd)
     (void)close(handle);
     char text[RUN_FILE_REFERENCE_BYTES];
     if (err == EA_OK &&
-        (pread(*fd, text, sizeof text, HEADER_BYTES) != (ssize_t)n || memcmp(text, reference, n) != 0)) {
+        (pread(*fd, text, n, HEADER_BYTES) != (ssize_t)n || memcmp(text, reference, n) != 0)) {
         (void)close(*fd);
         err = EA_NOT_FOUND;
     }
@@ -67,6 +67,17 @@ enum err run_file_check(const char *reference)
         (void)close(fd);
     }
     return err;
+}
+
+bool run_file_has_returned(const char *reference)
+{
+    int fd = -1;
+    if (open_file(reference, &fd) != EA_OK) {
+        return false;
+    }
+    bool has_returned = lseek(fd, 0, SEEK_END) > (off_t)(HEADER_BYTES + strlen(reference));
+    (void)close(fd);
+    return has_returned;
 }
 
 uint64_t run_file_pid(const char *reference)

@@ -421,6 +421,15 @@ static void the_timeout_ends_the_renewals(void **state)
     assert_int_equal(logged("stalled job has exceeded its timeout"), 1);
 }
 
+static void the_timeout_does_not_apply_once_the_function_has_returned(void **state)
+{
+    start_run(15000);
+    assert_int_equal(ftruncate(rig.file, 8 + (off_t)strlen(rig.reference) + 1), 0);
+    pass_ms(4 * TERM_MS);
+    assert_true(has_first_lease());
+    assert_int_equal(logged("timeout"), 0);
+}
+
 static void the_next_agent_continues_the_run(void **state)
 {
     start_run(0);
@@ -595,6 +604,7 @@ int main(void)
         TEST(a_run_is_kept_until_its_result_is_stored),
         TEST(a_reused_descriptor_does_not_keep_the_run),
         TEST(the_timeout_ends_the_renewals),
+        TEST(the_timeout_does_not_apply_once_the_function_has_returned),
         TEST(the_next_agent_continues_the_run),
         TEST(after_an_outage_the_run_gets_a_new_lease_unless_it_was_replaced),
         TEST(the_library_finds_the_lease_that_the_keeper_has_won),
