@@ -120,7 +120,7 @@ static void serve(void)
     }
 }
 
-static void pass_ms(int64_t ms)
+static void pass_ms(int ms)
 {
     for (; ms > 0; ms -= STEP_MS) {
         fixture_advance_ms(rig.fx, STEP_MS);
