@@ -90,6 +90,13 @@ def test_a_retry_waits_for_a_producer_that_is_silent(job, clock, stream) -> None
     assert run.ended_within(30) == 0 and (read("first"), read("retry")) == ("a\n", "a\nb\n")
 
 
+def test_a_retry_reads_from_a_later_writer_of_a_named_pipe(bash) -> None:
+    command = "if mkdir first; then until [ -e written ]; do sleep 0.1; done; exit 42; fi; cat >retry"
+    producer = "echo a >fifo; until [ -e first ]; do sleep 0.1; done; echo b >fifo; touch written"
+    status, output = bash(f'mkfifo fifo; {{ {producer}; }} & COPY={shlex.quote(command)}; {RUN} <fifo')
+    assert (status, read("retry")) == (0, "a\nb\n"), output
+
+
 def test_a_retry_after_a_lost_lease_reads_the_same_input(job, store, clock) -> None:  # noqa: F811
     pathlib.Path("file").write_text("a\n")
     with open("file") as file:

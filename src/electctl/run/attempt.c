@@ -200,6 +200,8 @@ static enum err write_start(struct run_attempt *attempt, char reason[ELECTION_TE
 {
     const struct run_state *run = attempt->leadership->run;
     char text[JOB_RECORD_BYTES];
+    /* The lease can outlast a term if only the record's requests fail. */
+    struct mono end = mono_min(run->period_end, mono_add_ms(attempt->began, run->deadlines.term_ms));
     job_record_format(&attempt->record, text);
     for (bool is_last = false;;) {
         enum err err = job_write_checkpoint(attempt->leadership->election, attempt->token, text, reason);
@@ -210,7 +212,7 @@ static enum err write_start(struct run_attempt *attempt, char reason[ELECTION_TE
         (void)poll(NULL, 0, RECORD_RETRY_MS);
         struct mono now = clock_mono(&clock_system);
         is_last = !mono_before(now, mono_add_ms(attempt->began, START_RETRY_MS)) &&
-                  (!mono_before(now, run->period_end) || is_store_reachable(attempt));
+                  (!mono_before(now, end) || is_store_reachable(attempt));
     }
 }
 

@@ -38,7 +38,7 @@ void attempt_restore(struct run_attempt *attempt, uint64_t token);
 
 /*
  * Records the start before the command runs, so that the attempt counts even if this host dies. A failed write is
- * retried for 5 seconds, and during an outage for as long as the lease lasts.
+ * retried for 5 seconds, and during an outage for up to one term.
  */
 enum err attempt_begin(struct run_attempt *attempt, uint64_t token,
                        char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;

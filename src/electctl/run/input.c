@@ -3,14 +3,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/magic.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
-#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -18,6 +19,7 @@
 /* The relay's pipe holds one write, so that the kernel reports when the command has read all of it. */
 #define CHUNK_BYTES     PIPE_BUF
 #define BULK_BYTES      (256 << 10)
+#define COPY_BYTES_MAX  ((size_t)1 << 20) /* the largest pipe that Linux allows by default */
 #define SAVED_BYTES_MAX ((size_t)16 << 20)
 
 static const char too_large[] = "the command has read more than 16 MiB from a pipe or socket";
@@ -259,13 +261,21 @@ bool input_relay(struct run_input *input)
 
 /* --- an input that is complete --- */
 
-/* If the source has no writer, saves the rest of it without consuming it. The input then needs no relay. */
-static bool save_rest(struct run_input *input)
+/* A named pipe can get another writer at any time. */
+static bool has_ended(const struct run_input *input)
 {
     struct pollfd source = {.fd = input->source, .events = POLLRDHUP};
+    struct statfs system;
+    return poll(&source, 1, 0) == 1 && (source.revents & POLLERR) == 0 &&
+           (input->is_socket || (fstatfs(input->source, &system) == 0 && system.f_type == PIPEFS_MAGIC));
+}
+
+/* If the source has ended, saves the rest of it without consuming it. The input then needs no relay. */
+static bool save_rest(struct run_input *input)
+{
     int n = 0;
-    if (poll(&source, 1, 0) != 1 || (source.revents & POLLERR) != 0 ||
-        ioctl(input->source, FIONREAD, &n) != 0) {
+    if (!has_ended(input) || ioctl(input->source, FIONREAD, &n) != 0 ||
+        input->saved.n + (size_t)n > COPY_BYTES_MAX) {
         return false;
     }
     if (!input->is_socket) {
@@ -282,15 +292,20 @@ static bool save_rest(struct run_input *input)
     return is_saved;
 }
 
+/* The copy is a pipe, because a command may read its input only if it is one. */
 static bool open_copy(struct run_input *input)
 {
-    int copy = memfd_create("input", MFD_CLOEXEC);
-    if (copy < 0 || pwrite(copy, input->saved.p, input->saved.n, 0) != (ssize_t)input->saved.n) {
-        close_fd(&copy);
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) != 0) {
         return false;
     }
-    input->fd = copy;
-    return true;
+    input->fd = ends[0];
+    size_t n = input->saved.n;
+    (void)fchmod(input->fd, input->mode);
+    bool is_written = n == 0 || (fcntl(ends[1], F_SETPIPE_SZ, (int)n) >= 0 &&
+                                 write(ends[1], input->saved.p, n) == (ssize_t)n);
+    (void)close(ends[1]);
+    return is_written;
 }
 
 /*

@@ -388,16 +388,35 @@ static void only_a_running_attempt_at_a_private_agent_is_kept(void **state)
     }
 }
 
+static void mark_as_returned(void)
+{
+    assert_int_equal(ftruncate(rig.file, 8 + (off_t)strlen(rig.reference) + 1), 0);
+}
+
 static void a_run_is_kept_until_its_result_is_stored(void **state)
 {
-    for (unsigned is_stored = 0; is_stored < 2; is_stored++) {
+    static const struct {
+        const char *record;
+        bool is_stored;
+        bool has_returned;
+        bool is_kept;
+    } rows[] = {
+        {RECORD(ATTEMPT("failed", "10", "13")), true, false, false},
+        {RECORD(ATTEMPT("failed", "10", "13")), false, false, true},
+        {RECORD(ATTEMPT("timeout", "10", "13")), true, false, true},
+        {RECORD(ATTEMPT("timeout", "10", "13")), true, true, false},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         begin_row(state);
         start_run(0);
-        rig.store = is_stored ? STORE_RESPONDS : STORE_FAILS;
-        write_record(RECORD(ATTEMPT("failed", "10", "13")));
+        if (rows[i].has_returned) {
+            mark_as_returned();
+        }
+        rig.store = rows[i].is_stored ? STORE_RESPONDS : STORE_FAILS;
+        write_record(rows[i].record);
         rig.store = STORE_RESPONDS;
         pass_ms(2 * TERM_MS);
-        assert_int_equal(has_first_lease(), !is_stored);
+        assert_int_equal(has_first_lease(), rows[i].is_kept);
     }
 }
 
@@ -424,7 +443,7 @@ static void the_timeout_ends_the_renewals(void **state)
 static void the_timeout_does_not_apply_once_the_function_has_returned(void **state)
 {
     start_run(15000);
-    assert_int_equal(ftruncate(rig.file, 8 + (off_t)strlen(rig.reference) + 1), 0);
+    mark_as_returned();
     pass_ms(4 * TERM_MS);
     assert_true(has_first_lease());
     assert_int_equal(logged("timeout"), 0);

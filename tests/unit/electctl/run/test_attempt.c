@@ -125,16 +125,19 @@ static void a_start_is_written_again_for_5_seconds_and_during_an_outage(void **s
         int64_t outage_end_s;
         int64_t stop_s;
         int64_t period_end_s;
+        int64_t term_s;
         size_t writes;
     } rows[] = {
-        {EA_EXHAUSTED, 5, 0, 0, 60, 6},    {EA_EXHAUSTED, 9, 0, 0, 60, 6},   {EA_UNAVAILABLE, 8, 8, 0, 60, 9},
-        {EA_UNAVAILABLE, 9, 60, 7, 60, 7}, {EA_UNAVAILABLE, 9, 60, 0, 6, 7}, {EA_DENIED, 9, 0, 0, 60, 1},
-        {EA_HELD, 9, 0, 0, 60, 1},
+        {EA_EXHAUSTED, 5, 0, 0, 60, 60, 6},   {EA_EXHAUSTED, 9, 0, 0, 60, 60, 6},
+        {EA_UNAVAILABLE, 8, 8, 0, 60, 60, 9}, {EA_UNAVAILABLE, 9, 60, 7, 60, 60, 7},
+        {EA_UNAVAILABLE, 9, 60, 0, 6, 60, 7}, {EA_UNAVAILABLE, 9, 60, 0, 60, 7, 8},
+        {EA_DENIED, 9, 0, 0, 60, 60, 1},      {EA_HELD, 9, 0, 0, 60, 60, 1},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         fixture = (struct attempt_fixture){.stop_s = rows[i].stop_s};
         invoke(0, DAY_S);
         fixture.outage_end_s = rows[i].outage_end_s;
+        fixture.run.deadlines.term_ms = rows[i].term_s * 1000;
         fixture.run.period_end.us = rows[i].period_end_s * 1000000;
         for (size_t n = 0; n < rows[i].failures; n++) {
             fixture.errors[n] = rows[i].err;

@@ -181,6 +181,8 @@ static void a_complete_input_is_available_in_one_read(void **state)
         input_begin(&input);
         for (int attempt = rows[i].ends_before_attempt; attempt < 3; attempt++) {
             assert_true(attempt == 0 ? input.fd == ends[0] : repeat(&input));
+            struct stat file;
+            assert_true(fstat(input.fd, &file) == 0 && (attempt == 0 || S_ISFIFO(file.st_mode)));
             assert_int_equal(read(input.fd, got, sizeof got), sizeof text - 1);
             assert_memory_equal(got, text, sizeof text);
             assert_int_equal(read(input.fd, got, 1), 0);
