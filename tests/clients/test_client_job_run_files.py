@@ -21,7 +21,7 @@ NAMESPACE = ("unshare", "--map-root-user", "--mount")
 NO_RUN_FILE = "cannot create a run file"
 
 
-def start_private(rig: Rig, start: Start, prefix: Sequence[str] = (), **options: int) -> Replica:
+def start_private(rig: Rig, start: Start, prefix: Sequence[str] = (), **options: object) -> Replica:
     return start("a", rig.proxy.url, [*prefix, "env", f"ELECTION_PRIVATE_ENDPOINT={rig.proxy.url}"], **options)
 
 
@@ -36,7 +36,7 @@ def path_of(reference: str, directory: str = "fd") -> pathlib.Path:
 
 def is_open(reference: str) -> bool:
     try:
-        return path_of(reference).is_file() and path_of(reference).read_bytes()[HEADER_BYTES:] == reference.encode()
+        return path_of(reference).is_file() and path_of(reference).read_bytes()[HEADER_BYTES:].startswith(reference.encode())
     except OSError:
         return False
 
@@ -100,6 +100,15 @@ def test_a_run_takes_its_lease_back_from_an_agent_that_ignores_the_file(bare_rig
     replica.wait_for(lambda: "lease taken back" in replica.output, "a new lease", 60)
     replica.send("end report return")
     has_result(bare_rig.agent, "succeeded", 0, 1, "a")
+
+
+@pytest.mark.thorough
+def test_the_file_is_closed_after_a_timeout_although_after_run_continues(bare_rig: Rig, start: Start) -> None:
+    keep_first_lease(bare_rig)
+    replica = start_private(bare_rig, start, after_run="hang").add("report", owed(bare_rig.agent).schedule, "gate", timeout=100).supervise()
+    replica.expect("after_run")
+    has_result(bare_rig.agent, "timeout")
+    wait_for(lambda: not is_open(first_renewal(bare_rig)["run_file"]), "the file to be closed", 5)
 
 
 @pytest.mark.thorough

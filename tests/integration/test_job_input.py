@@ -90,11 +90,11 @@ def test_a_retry_waits_for_a_producer_that_is_silent(job, clock, stream) -> None
     assert run.ended_within(30) == 0 and (read("first"), read("retry")) == ("a\n", "a\nb\n")
 
 
-def test_a_retry_reads_from_a_later_writer_of_a_named_pipe(bash) -> None:
-    command = "if mkdir first; then until [ -e written ]; do sleep 0.1; done; exit 42; fi; cat >retry"
+def test_a_job_reads_from_each_writer_of_a_named_pipe_and_is_not_restarted(bash) -> None:
+    command = "read line; touch first; until [ -e written ]; do sleep 0.1; done; echo $line $(cat) >>got; exit 42"
     producer = "echo a >fifo; until [ -e first ]; do sleep 0.1; done; echo b >fifo; touch written"
-    status, output = bash(f'mkfifo fifo; {{ {producer}; }} & COPY={shlex.quote(command)}; {RUN} <fifo')
-    assert (status, read("retry")) == (0, "a\nb\n"), output
+    status, output = bash(f"mkfifo fifo; {{ {producer}; }} & COPY={shlex.quote(command)}; {RUN} <fifo")
+    assert (status, read("got")) == (42, "a b\n") and "not restarting" in output and "named pipe" in output, output
 
 
 def test_a_retry_after_a_lost_lease_reads_the_same_input(job, store, clock) -> None:  # noqa: F811

@@ -78,8 +78,8 @@ void kept_runs_note_checkpoint(struct kept_runs *runs, const struct election_req
             !job_record_parse(write->checkpoint, &record)) {
             continue;
         }
-        if (record.attempt.result == JOB_RESULT_TIMEOUT && !run_file_has_returned(run->file)) {
-            continue; /* A watchdog stores this result while the function is still running. */
+        if (record.attempt.result == JOB_RESULT_TIMEOUT) {
+            continue; /* A watchdog also stores this result early, so the library closes the file instead. */
         }
         if (record.attempt.result != JOB_RESULT_RUNNING) {
             run->keep_until = (struct mono){0}; /* The process can still stall, for example in after_run. */

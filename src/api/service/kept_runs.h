@@ -1,5 +1,5 @@
 /*
- * The runs that a private agent keeps (keeper.h), and the rules about them that need no store.
+ * The runs that a private agent keeps (keeper.h), and the rules about them that need no I/O.
  *
  * The supervisor process creates the table in shared memory, so that it survives a crash of the agent. Entries
  * hold no pointers. After a crash in the middle of an update, a renewal fails and a campaign repairs the entry.

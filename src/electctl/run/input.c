@@ -48,7 +48,9 @@ static enum input_method choose_method(int fd, mode_t mode)
         return INPUT_REWIND;
     }
     if (S_ISFIFO(mode)) {
-        return INPUT_RELAY;
+        /* A named pipe can get another writer at any time, so only the command can tell where its input ends. */
+        struct statfs system;
+        return fstatfs(fd, &system) == 0 && system.f_type != PIPEFS_MAGIC ? INPUT_UNREPEATABLE : INPUT_RELAY;
     }
     if (!S_ISSOCK(mode) || socket_option(fd, SO_ACCEPTCONN) != 0) {
         return INPUT_INHERIT;
@@ -71,9 +73,8 @@ void input_init(struct run_input *input, int source, bool may_restart)
     }
     input->method = choose_method(source, file.st_mode);
     input->is_socket = S_ISSOCK(file.st_mode);
-    input->mode = file.st_mode & ACCESSPERMS;
     if (input->method == INPUT_UNREPEATABLE) {
-        input->problem = "it is a socket for messages";
+        input->problem = input->is_socket ? "it is a socket for messages" : "it is a named pipe";
     } else if (input->method == INPUT_RELAY &&
                socketpair(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, input->holder) != 0) {
         input->problem = no_relay;
@@ -131,7 +132,6 @@ static bool open_pipe(struct run_input *input)
     input->fd = ends[0];
     input->writer = ends[1];
     input->replayed = 0;
-    (void)fchmod(input->fd, input->mode); /* for a command that changes its user and opens /dev/stdin */
     input->pipe_bytes = fcntl(input->writer, F_SETPIPE_SZ, CHUNK_BYTES);
     if (input->pipe_bytes < 0 || fcntl(input->writer, F_SETFL, O_NONBLOCK) != 0 ||
         !watch(input, EPOLL_CTL_ADD, input->writer, EPOLLOUT) || !hold_writer(input)) {
@@ -261,13 +261,10 @@ bool input_relay(struct run_input *input)
 
 /* --- an input that is complete --- */
 
-/* A named pipe can get another writer at any time. */
 static bool has_ended(const struct run_input *input)
 {
     struct pollfd source = {.fd = input->source, .events = POLLRDHUP};
-    struct statfs system;
-    return poll(&source, 1, 0) == 1 && (source.revents & POLLERR) == 0 &&
-           (input->is_socket || (fstatfs(input->source, &system) == 0 && system.f_type == PIPEFS_MAGIC));
+    return poll(&source, 1, 0) == 1 && (source.revents & POLLERR) == 0;
 }
 
 /* If the source has ended, saves the rest of it without consuming it. The input then needs no relay. */
@@ -301,7 +298,6 @@ static bool open_copy(struct run_input *input)
     }
     input->fd = ends[0];
     size_t n = input->saved.n;
-    (void)fchmod(input->fd, input->mode);
     bool is_written = n == 0 || (fcntl(ends[1], F_SETPIPE_SZ, (int)n) >= 0 &&
                                  write(ends[1], input->saved.p, n) == (ssize_t)n);
     (void)close(ends[1]);

@@ -33,7 +33,6 @@ struct run_input {
 
     /* With INPUT_RELAY: */
     bool is_socket;
-    mode_t mode;    /* the permissions of the source */
     int writer;     /* the other end of `fd`; -1 after the end of the input */
     int pipe_bytes; /* the capacity of that pipe */
     int scratch[2]; /* a pipe, through which a source that is a pipe is read without blocking */

@@ -398,20 +398,15 @@ static void a_run_is_kept_until_its_result_is_stored(void **state)
     static const struct {
         const char *record;
         bool is_stored;
-        bool has_returned;
         bool is_kept;
     } rows[] = {
-        {RECORD(ATTEMPT("failed", "10", "13")), true, false, false},
-        {RECORD(ATTEMPT("failed", "10", "13")), false, false, true},
-        {RECORD(ATTEMPT("timeout", "10", "13")), true, false, true},
-        {RECORD(ATTEMPT("timeout", "10", "13")), true, true, false},
+        {RECORD(ATTEMPT("failed", "10", "13")), true, false},
+        {RECORD(ATTEMPT("failed", "10", "13")), false, true},
+        {RECORD(ATTEMPT("timeout", "10", "13")), true, true},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         begin_row(state);
         start_run(0);
-        if (rows[i].has_returned) {
-            mark_as_returned();
-        }
         rig.store = rows[i].is_stored ? STORE_RESPONDS : STORE_FAILS;
         write_record(rows[i].record);
         rig.store = STORE_RESPONDS;
