@@ -73,6 +73,7 @@ void input_init(struct run_input *input, int source, bool may_restart)
     }
     input->method = choose_method(source, file.st_mode);
     input->is_socket = S_ISSOCK(file.st_mode);
+    input->mode = file.st_mode & ACCESSPERMS;
     if (input->method == INPUT_UNREPEATABLE) {
         input->problem = input->is_socket ? "it is a socket for messages" : "it is a named pipe";
     } else if (input->method == INPUT_RELAY &&
@@ -132,6 +133,7 @@ static bool open_pipe(struct run_input *input)
     input->fd = ends[0];
     input->writer = ends[1];
     input->replayed = 0;
+    (void)fchmod(input->fd, input->mode); /* for a command that changes its user and opens /dev/stdin */
     input->pipe_bytes = fcntl(input->writer, F_SETPIPE_SZ, CHUNK_BYTES);
     if (input->pipe_bytes < 0 || fcntl(input->writer, F_SETFL, O_NONBLOCK) != 0 ||
         !watch(input, EPOLL_CTL_ADD, input->writer, EPOLLOUT) || !hold_writer(input)) {
@@ -298,6 +300,7 @@ static bool open_copy(struct run_input *input)
     }
     input->fd = ends[0];
     size_t n = input->saved.n;
+    (void)fchmod(input->fd, input->mode);
     bool is_written = n == 0 || (fcntl(ends[1], F_SETPIPE_SZ, (int)n) >= 0 &&
                                  write(ends[1], input->saved.p, n) == (ssize_t)n);
     (void)close(ends[1]);

@@ -2,10 +2,10 @@
  * Gives every attempt of a job the same standard input. A retry that reads nothing, or only the rest of its
  * input, would often succeed. The supervisor owns the struct and uses it on its main thread.
  *
- * A file is opened again. A pipe or a stream socket that has no writer is copied for the retries, and the first
- * attempt inherits it. Any other is relayed through a pipe, and the bytes that the command has read are saved for the
- * next attempt. They leave the source only after the command has read them, because the rest
- * may be meant for the caller, as in `... | while read; do electctl run ...; done`.
+ * A file is opened again. An anonymous pipe or a stream socket without a writer is copied for the retries, and the
+ * first attempt inherits it. While it has a writer, it is relayed through a pipe, and the bytes that the command
+ * has read are saved for the next attempt. They leave the source only after the command has read them, because the
+ * rest may be meant for the caller, as in `... | while read; do electctl run ...; done`.
  */
 #pragma once
 
@@ -33,6 +33,7 @@ struct run_input {
 
     /* With INPUT_RELAY: */
     bool is_socket;
+    mode_t mode;    /* the permissions of the source */
     int writer;     /* the other end of `fd`; -1 after the end of the input */
     int pipe_bytes; /* the capacity of that pipe */
     int scratch[2]; /* a pipe, through which a source that is a pipe is read without blocking */

@@ -191,6 +191,20 @@ static void a_complete_input_is_available_in_one_read(void **state)
     }
 }
 
+static void the_relay_has_the_permissions_of_its_source(void **state)
+{
+    struct run_input input;
+    struct stat relay;
+    int ends[2];
+    open_source(FROM_PIPE, ends);
+    assert_int_equal(fchmod(ends[0], 0666), 0);
+    input_init(&input, ends[0], true);
+    input_begin(&input);
+    assert_int_equal(fstat(input.fd, &relay), 0);
+    assert_int_equal(relay.st_mode & ACCESSPERMS, 0666);
+    finish(&input, ends);
+}
+
 static void a_stream_is_repeated_and_only_what_was_read_is_consumed(void **state)
 {
     static const struct {
@@ -296,6 +310,7 @@ int main(void)
         cmocka_unit_test(the_kind_of_input_selects_the_method),
         cmocka_unit_test(a_file_is_rewound_to_its_first_offset),
         cmocka_unit_test(a_complete_input_is_available_in_one_read),
+        cmocka_unit_test(the_relay_has_the_permissions_of_its_source),
         cmocka_unit_test(a_stream_is_repeated_and_only_what_was_read_is_consumed),
         cmocka_unit_test(a_command_may_enlarge_its_pipe),
         cmocka_unit_test(only_16_mib_are_saved),
