@@ -1,4 +1,4 @@
-"""The libraries' side of a run file. A shared agent ignores the file, as a private agent of 1.2.0 does, so the test takes the keeper's part."""
+"""The libraries' side of a run file. A shared agent ignores the file, as an older private agent does, so the test takes the keeper's part."""
 import os
 import pathlib
 import subprocess

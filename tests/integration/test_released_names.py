@@ -99,6 +99,7 @@ def source_code(directory: pathlib.Path, pattern: str) -> str:
     """On one line, without comments and tests. The members of Java's internal classes do not count as public."""
     texts = (path.read_text() for path in sorted(directory.glob(pattern)) if not path.name.endswith("_test.go"))
     text = "\n".join(text if "\npublic " in text else text.replace(" public ", " ") for text in texts)
+    text = text.replace("public synchronized ", "public ")  # not part of a signature
     return " ".join(re.sub(r"(?<!\S)(/\*.*?\*/|//[^\n]*)", "", text, flags=re.S).split())
 
 
