@@ -118,14 +118,16 @@ bool job_record_parse(struct str text, struct job_record *out)
     struct wall invoked = get_time(root, "invoked_at");
     struct wall finished = get_time(root, "finished_at");
     bool succeeded = invoked.us != 0 && finished.us != 0;
-    if (succeeded) {
+    out->due = get_time(job, "due_at");
+    /* The first format has only the success. Other values with these times belong to an application. */
+    bool names_host = json_object_get(root, "host") != NULL && json_object_get(root, "candidate") != NULL;
+    bool is_job = out->due.us != 0 || (succeeded && names_host);
+    if (is_job && succeeded) {
         out->success.invoked = invoked;
         out->success.finished = finished;
         job_text_set(out->success.host, sizeof out->success.host, get_text(root, "host"));
         job_text_set(out->success.candidate, sizeof out->success.candidate, get_text(root, "candidate"));
     }
-    out->due = get_time(job, "due_at");
-    bool is_job = succeeded || out->due.us != 0;
     if (is_job) {
         job_text_set(out->schedule, sizeof out->schedule, get_text(job, "schedule"));
         out->forgotten = json_is_true(json_object_get(job, "forgotten"));

@@ -79,7 +79,9 @@ func parseRecord(text string) (r record, err error) {
 	root.require("finished_at", r.success.finishedAt != 0 || r.success.invokedAt == 0)
 	root.require("invoked_at", r.success.invokedAt != 0 || r.success.finishedAt == 0)
 	r.schedule, r.dueAt = job.text("schedule"), job.time("due_at")
-	job.require("due_at", r.dueAt != 0 || r.success.invokedAt != 0) // the first format has only the success
+	// The first format has only the success. Other values with these times belong to an application.
+	hasSuccess := r.success.invokedAt != 0 && root.members["host"] != nil && root.members["candidate"] != nil
+	job.require("due_at", r.dueAt != 0 || hasSuccess)
 	r.attempt, r.lastFailure = job.attempt("attempt"), job.attempt("last_failure")
 	r.runner, r.history = job.text("runner"), job.text("history")
 	r.nextAt, r.requestedAt, r.pausedUntil = job.time("next_at"), job.time("requested_at"), job.time("paused_until")

@@ -101,7 +101,8 @@ export function parseRecord(text: string): JobRecord {
   if (success.invokedAt && !success.finishedAt) invalid('finished_at')
   if (success.finishedAt && !success.invokedAt) invalid('invoked_at')
   const dueAt = timeOf(job, 'due_at')
-  if (!dueAt && !success.invokedAt) invalid('due_at') // the first format has only the success
+  // The first format has only the success. Other values with these times belong to an application.
+  if (!dueAt && !(success.invokedAt && 'host' in root && 'candidate' in root)) invalid('due_at')
   return {
     schedule: stringOf(job, 'schedule'),
     dueAt,

@@ -141,7 +141,8 @@ test('after a cancellation, only a function that cannot know of it succeeds', as
 
 test('lastSuccess is the scheduled time of the last success', async ({ options }) => {
   const seen = []
-  const record = { invoked_at: '1999-01-01T00:00:00Z', finished_at: '1999-01-01T00:05:00Z' }
+  const times = { invoked_at: '1999-01-01T00:00:00Z', finished_at: '1999-01-01T00:05:00Z' }
+  const record = { ...times, host: 'b', candidate: 'b.1' }
   const lastSuccess = new Date(record.invoked_at)
   const work = (lease) => seen.push(lease.lastSuccess)
   await runOnce(options, work)

@@ -50,6 +50,27 @@ static void invalid_members_are_ignored(void **state)
     assert_int_equal(parse(HEAD "\"last_failure\":[]}}").last_failure.result, JOB_RESULT_NONE);
 }
 
+static void an_application_checkpoint_is_not_a_record(void **state)
+{
+    static const struct {
+        const char *members;
+        bool is_record;
+    } rows[] = {{"\"cursor\":41", false},
+                {"\"host\":\"a\"", false},
+                {"\"candidate\":\"a.1\"", false},
+                {"\"job\":\"import\"", false},
+                {"\"host\":\"\",\"candidate\":\"\"", true},
+                {"\"job\":{" TIME("due_at", 2) "\"schedule\":\"\"}", true}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        char text[JOB_RECORD_BYTES];
+        struct job_record record;
+        (void)snprintf(text, sizeof text, "{" TIME("invoked_at", 0) TIME("finished_at", 1) "%s}",
+                       rows[i].members);
+        assert_int_equal(job_record_parse(str_of(text), &record), rows[i].is_record);
+        assert_int_equal(record.success.invoked.us != 0, rows[i].is_record);
+    }
+}
+
 /* Writes at least 41 characters. A control character takes six bytes in JSON. */
 static void fill(struct rng *rng, char *field, size_t size, unsigned control_percent)
 {
@@ -128,6 +149,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_member_is_written_back),
         cmocka_unit_test(invalid_members_are_ignored),
+        cmocka_unit_test(an_application_checkpoint_is_not_a_record),
         cmocka_unit_test(long_record_loses_details_in_order),
         cmocka_unit_test(times_are_read_as_rfc_3339),
         cmocka_unit_test(truncation_keeps_every_whole_character),

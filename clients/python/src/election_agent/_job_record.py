@@ -87,7 +87,8 @@ def parse_record(text: str) -> Record:
     if bool(success.invoked_at) != bool(success.finished_at):
         raise _invalid("finished_at" if success.invoked_at else "invoked_at")
     due_at = _time(job, "due_at")
-    if not due_at and not success.invoked_at:  # the first format has only the success
+    # The first format has only the success. Other values with these times belong to an application.
+    if not due_at and not (success.invoked_at and "host" in root and "candidate" in root):
         raise _invalid("due_at")
     return Record(
         schedule=_member(job, "schedule", str),

@@ -142,7 +142,9 @@ final class JobRecord implements Cloneable {
     boolean succeeded = success.invokedAt != 0;
     check(succeeded == (success.finishedAt != 0), succeeded ? "finished_at" : "invoked_at");
     long dueAt = job.time("due_at");
-    check(dueAt != 0 || succeeded, "due_at"); // the first format has only the success
+    // The first format has only the success. Other values with these times belong to an application.
+    boolean namesHost = root.values.containsKey("host") && root.values.containsKey("candidate");
+    check(dueAt != 0 || succeeded && namesHost, "due_at");
     var record = new JobRecord();
     record.schedule = job.string("schedule");
     record.dueAt = dueAt;
