@@ -171,13 +171,14 @@ def test_set_uses_the_shortest_term_in_a_vacant_election(agents: Callable[..., A
 
 
 @pytest.mark.thorough
-def test_set_suggests_a_longer_term_on_a_slow_link(agent: Agent) -> None:
+def test_set_lengthens_only_its_default_term_on_a_slow_link(agent: Agent) -> None:
     with SlowLink(agent.http_port) as link:
         link.round_trip_s = 0.6
         electctl, host = Electctl(agent), link.reroute(agent.url)
-        code, _, err = electctl.run("checkpoints", "set", "vacant", "1", host=host)
+        code, _, err = electctl.run("checkpoints", "set", "vacant", "1", "--term=1s", host=host)
         assert code == NO and "use a longer --term" in err, err
-        assert electctl.run("checkpoints", "set", "vacant", "1", "--term=30s", host=host)[0] == YES
+        code, _, err = electctl.run("checkpoints", "set", "vacant", "2", host=host)
+        assert (code, checkpoints.read(agent, "default/vacant")) == (YES, "2"), err
 
 
 def test_set_suggests_a_term_that_the_agent_accepts(agents: Callable[..., Agent]) -> None:
@@ -191,6 +192,28 @@ def test_delete_prints_the_record_of_a_job(agent: Agent) -> None:
     checkpoints.store(agent, {"default/report": JOB_RECORD + "\n"})
     code, out, _ = Electctl(agent).run("checkpoints", "delete", "report")
     assert code == YES and out.endswith(JOB_RECORD + "\\n\n"), out
+
+
+@pytest.mark.parametrize("release", ["resume", "forget"])
+def test_delete_does_not_end_the_pause_of_a_job(site: tuple[Agent, list[str]], release: str) -> None:
+    run = functools.partial(Electctl().run, *site[1], host="none")
+    job = "run", "--once-per", "1d", "report", "--"
+    assert run(*job, "true")[0] == run("jobs", "pause", "report", "--for", "1h")[0] == YES
+    record = checkpoints.read(site[0], "default/report")
+    code, _, err = run("checkpoints", "delete", "report")
+    assert code == NO and "would end the job's pause" in err, err
+    assert checkpoints.read(site[0], "default/report") == record
+    assert run("jobs", release, "report")[0] == run("checkpoints", "delete", "report")[0] == YES
+
+
+def test_a_checkpoint_with_the_times_of_a_job_is_not_a_job(agent: Agent) -> None:
+    value = json.dumps({"invoked_at": "2026-01-02T03:00:00.000Z", "finished_at": "2026-01-02T03:04:05.000Z", "cursor": 41})
+    checkpoints.store(agent, {"default/feed": value})
+    run = Electctl(agent).run
+    assert "feed" not in run("jobs")[1]
+    assert run("run", "--once-per", "1d", "feed", "--", "true")[0] != YES
+    assert checkpoints.read(agent, "default/feed") == value
+    assert run("checkpoints", "set", "feed", "1", "--if", value)[0] == YES
 
 
 def test_import_rejects_an_empty_export(agent: Agent, tmp_path: pathlib.Path) -> None:

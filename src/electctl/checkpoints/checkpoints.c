@@ -11,8 +11,8 @@ const struct option options_checkpoints[] = {
     OPTION(DURATION, struct checkpoints_options, drain_us, 0, "drain", "TIME", "1m",
            "Time for a leader to stop its work", .low = CONFIG_MS_US, .high = CONFIG_HOUR_US),
     OPTION(DURATION, struct checkpoints_options, term_us, 't', "term", "TIME", NULL,
-           "Duration of the lease under which a value is written (default: at most 5s for set, and 15s for "
-           "import)",
+           "Duration of the lease under which a value is written (default: 15s for import, and 1s to 5s for "
+           "set, which doubles it if the lease expires too early)",
            .low = CONFIG_SECOND_US, .high = 60 * CONFIG_SECOND_US),
     OPTION(BOOL, struct checkpoints_options, replaces, 0, "replace", NULL, NULL,
            "With import, replace values and options that differ"),

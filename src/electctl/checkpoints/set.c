@@ -4,8 +4,9 @@
 #include "electctl/checkpoints/list.h"
 #include "electctl/checkpoints/writer.h"
 
-#define TERM_MIN_MS 1000
-#define TERM_MAX_MS 5000
+#define TERM_MIN_MS         1000
+#define TERM_MAX_MS         5000
+#define DOUBLED_TERM_MAX_MS 20000
 
 /*
  * A store remembers the terms of recent leases, so a term above the leader's would lengthen a later hold-off. A vacant
@@ -40,6 +41,7 @@ static int replace(struct ctl_session *session, const char *election, const char
     struct checkpoint_writer writer = {.session = session,
                                        .term_ms = options->term_us > 0 ? (int32_t)(options->term_us / 1000)
                                                                        : choose_term_ms(session, election),
+                                       .term_max_ms = options->term_us > 0 ? 0 : DOUBLED_TERM_MAX_MS,
                                        .drain_ms = (int32_t)(options->drain_us / 1000),
                                        .expected = options->expected,
                                        .spares_jobs = true,

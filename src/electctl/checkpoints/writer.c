@@ -208,6 +208,7 @@ static int run_batch(struct checkpoint_writer *writer, const json_t *targets, si
     pause_choose_id(session, id);
     const struct pause_settings settings = {.id = id,
                                             .term_ms = writer->term_ms,
+                                            .term_max_ms = writer->term_max_ms,
                                             .drain_ms = writer->drain_ms,
                                             .is_direct = session->direct != NULL};
     struct checkpoint_batch batch = {.writer = writer,

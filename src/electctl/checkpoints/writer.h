@@ -6,6 +6,7 @@
 struct checkpoint_writer {
     struct ctl_session *session; /* must be open */
     int32_t term_ms;
+    int32_t term_max_ms; /* as in struct pause_settings */
     int32_t drain_ms;
     const char *expected; /* as in struct pause_write */
     bool spares_jobs;

@@ -27,7 +27,7 @@
 void pause_lease_init(struct pause_lease *lease, const struct pause_settings *settings,
                       struct election_name name, bool is_job)
 {
-    *lease = (struct pause_lease){.settings = settings, .is_job = is_job};
+    *lease = (struct pause_lease){.settings = settings, .is_job = is_job, .term_ms = settings->term_ms};
     (void)snprintf(lease->kind, sizeof lease->kind, "%.*s", STR_ARG(name.kind));
     (void)snprintf(lease->election, sizeof lease->election, "%.*s", STR_ARG(name.election));
     (void)snprintf(lease->candidate, sizeof lease->candidate, "%s%s",
@@ -46,7 +46,7 @@ struct election_request pause_lease_request(const struct pause_lease *lease,
     switch (lease->step) {
     case PAUSE_CAMPAIGN:
         request.op = OP_CAMPAIGN;
-        request.term_ms = settings->term_ms;
+        request.term_ms = lease->term_ms;
         request.past = lease->past;
         /* The hosts of a failing command wait for the lease in turn, so go first. A command is never preempted. */
         request.priority = lease->is_command ? 0 : PAUSE_PRIORITY;
@@ -55,7 +55,7 @@ struct election_request pause_lease_request(const struct pause_lease *lease,
     case PAUSE_DRAIN:
         request.op = OP_HANDOVER;
         request.token = lease->last_drained; /* The next leader could be another pause. */
-        request.term_ms = settings->term_ms < HANDOVER_TERM_MAX_MS ? settings->term_ms : HANDOVER_TERM_MAX_MS;
+        request.term_ms = lease->term_ms < HANDOVER_TERM_MAX_MS ? lease->term_ms : HANDOVER_TERM_MAX_MS;
         fields->drain_ms = settings->drain_ms;
         return request;
     case PAUSE_INSPECT:
@@ -64,7 +64,7 @@ struct election_request pause_lease_request(const struct pause_lease *lease,
         return request;
     case PAUSE_RENEW:
         request.op = OP_RENEW;
-        request.term_ms = settings->term_ms;
+        request.term_ms = lease->term_ms;
         break;
     case PAUSE_WRITE:
         pause_write_request(lease->write, lease->token, &request);
@@ -89,7 +89,7 @@ static void move(struct pause_lease *lease, enum pause_step step, struct mono du
 
 static void schedule_renewal(struct pause_lease *lease)
 {
-    int64_t term_ms = lease->settings->term_ms;
+    int64_t term_ms = lease->term_ms;
     int64_t interval_ms = term_ms / 3 < RENEWAL_INTERVAL_MAX_MS ? term_ms / 3 : RENEWAL_INTERVAL_MAX_MS;
     int64_t usable_us = term_ms * 1000 - lease_drift_us(term_ms);
     move(lease, PAUSE_RENEW, mono_add_us(lease->valid_until, interval_ms * 1000 - usable_us));
@@ -124,7 +124,7 @@ static void on_campaign(struct pause_lease *lease, const struct ctl_response *re
     job_text_set(lease->leader, sizeof lease->leader, is_elected ? "" : response_text(response, "leader"));
     if (is_elected) {
         lease->token = token;
-        lease->valid_until = lease_valid_until(sent, lease->settings->term_ms);
+        lease->valid_until = lease_valid_until(sent, lease->term_ms);
         bool has_nothing_to_verify = lease->write != NULL && !lease->is_job && lease->first_drained == 0;
         move(lease, has_nothing_to_verify ? PAUSE_WRITE : PAUSE_VERIFY, sent);
     } else if (lease->leader[0] == '\0') {
@@ -232,12 +232,31 @@ static enum err note_result(struct pause_lease *lease, const struct ctl_response
                : error_set(&lease->error, response->result, "%s", response_text(response, "message"));
 }
 
+/* On a slow disk or link, a short lease expires before its grant is confirmed, or before the write arrives. */
+static void adapt_term(struct pause_lease *lease, const struct ctl_response *response, struct mono sent,
+                       struct mono now)
+{
+    enum err err = lease->error.code;
+    bool is_grant_late = lease->step == PAUSE_CAMPAIGN && response->err == EA_OK && err == EA_UNAVAILABLE &&
+                         !mono_before(now, mono_add_ms(sent, lease->term_ms));
+    bool is_write_late = lease->step == PAUSE_WRITE && lease->write->compared_token == lease->token &&
+                         (err == EA_HELD || err == EA_NOT_FOUND) && !mono_before(now, lease->valid_until);
+    if ((is_grant_late || is_write_late) && !lease->is_term_fixed && 2 * lease->term_ms <= lease->settings->term_max_ms) {
+        lease->term_ms *= 2;
+    } else if (err == EA_INVALID && lease->step != PAUSE_WRITE && lease->term_ms > lease->settings->term_ms) {
+        lease->term_ms /= 2; /* It exceeds lease.max_term. */
+        lease->is_term_fixed = true;
+        lease->error = (struct error)ERROR_NONE;
+    }
+}
+
 void pause_lease_on_response(struct pause_lease *lease, const struct ctl_response *response, struct mono sent,
                              struct mono now, struct wall wall)
 {
     enum err err = note_result(lease, response);
     bool has_ended = err == EA_HELD || err == EA_NOT_FOUND;
     lease->due = mono_add_ms(sent, POLL_MS);
+    adapt_term(lease, response, sent, now);
     switch (lease->step) {
     case PAUSE_CAMPAIGN:
         if (err == EA_OK) {
@@ -268,7 +287,7 @@ void pause_lease_on_response(struct pause_lease *lease, const struct ctl_respons
         break;
     case PAUSE_RENEW:
         if (err == EA_OK) {
-            lease->valid_until = lease_valid_until(sent, lease->settings->term_ms);
+            lease->valid_until = lease_valid_until(sent, lease->term_ms);
             schedule_renewal(lease);
         } else if (has_ended) {
             lease->has_gap = true;

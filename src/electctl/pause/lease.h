@@ -12,6 +12,8 @@
 struct pause_settings {
     const char *id; /* see pause_id() */
     int32_t term_ms;
+    int32_t
+        term_max_ms; /* A write doubles its term up to this if its lease expires too early. It can be 0. */
     int32_t drain_ms;
     bool is_direct; /* A store has no drain operation, so the pause sends the peer messages itself. */
 };
@@ -40,8 +42,10 @@ struct pause_lease {
     struct pause_write *write; /* set by the caller that needs the lease only for this write, or NULL */
 
     enum pause_step step;
-    struct mono due; /* when to send the step's request */
-    uint64_t token;  /* of the last lease that the pause has won, or 0 */
+    int32_t term_ms;
+    bool is_term_fixed; /* The agent has rejected a longer term. */
+    struct mono due;    /* when to send the step's request */
+    uint64_t token;     /* of the last lease that the pause has won, or 0 */
     uint64_t verified_token;
     struct wall held_since; /* when the first lease was verified */
     uint64_t past;

@@ -16,6 +16,7 @@ struct scripted_step {
     enum err result;
     const char *json;
     char event;
+    int64_t takes_ms;
 };
 
 #define STEP(op, result, json) {OP_##op, EA_##result, json}
@@ -76,8 +77,9 @@ static void take_step(struct pause_lease *lease, const struct scripted_step *ste
         }
         struct ctl_response response = {
             .result = step->result, .text = text, .json = json_loadb(text.p, text.n, 0, NULL)};
-        *now = mono_max(*now, lease->due);
-        pause_lease_on_response(lease, &response, *now, *now, WALL);
+        struct mono sent = mono_max(*now, lease->due);
+        *now = mono_add_ms(sent, step->takes_ms);
+        pause_lease_on_response(lease, &response, sent, *now, WALL);
         response_fini(&response);
     }
 }
@@ -275,6 +277,43 @@ static void a_checkpoint_is_compared_and_written_under_one_lease(void **state)
     }
 }
 
+static void a_write_doubles_its_term_if_the_lease_expires(void **state)
+{
+#define SLOW(result) {OP_CAMPAIGN, EA_##result, "{}", .takes_ms = 2500}
+    static const struct {
+        int32_t term_max_ms;
+        struct scripted_step steps[10];
+        int32_t term_ms;
+    } rows[] = {
+        {8000, {SLOW(UNAVAILABLE)}, 2000},
+        {8000, {SLOW(UNAVAILABLE), SLOW(UNAVAILABLE), SLOW(UNAVAILABLE)}, 4000},
+        {2000, {SLOW(UNAVAILABLE), SLOW(UNAVAILABLE)}, 2000},
+        {0, {SLOW(UNAVAILABLE)}, 1000},
+        {8000, {SLOW(EXHAUSTED)}, 1000},
+        {8000, {STEP(CAMPAIGN, UNAVAILABLE, "{}")}, 1000},
+        {8000, {WON(9), ABSENT, LAPSE, WRITE(NOT_FOUND)}, 2000},
+        {8000, {WON(9), ABSENT, LAPSE, WRITE(HELD)}, 2000},
+        {8000, {WON(9), ABSENT, WRITE(HELD)}, 1000},
+        {8000, {WON(9), LAPSE, ABSENT}, 1000},
+        {8000, {SLOW(UNAVAILABLE), STEP(CAMPAIGN, INVALID, "{}")}, 1000},
+        {8000, {SLOW(UNAVAILABLE), STEP(CAMPAIGN, INVALID, "{}"), SLOW(UNAVAILABLE)}, 1000},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        const struct pause_settings settings = {.id = "h.00000001", .term_ms = 1000, .term_max_ms = rows[i].term_max_ms};
+        struct pause_write write = {.value = "new"};
+        struct pause_lease lease;
+        struct mono now = {1};
+        pause_lease_init(&lease, &settings, (struct election_name){STR("k"), STR("e")}, false);
+        lease.write = &write;
+        for (const struct scripted_step *step = rows[i].steps; step->json != NULL || step->event != 0; step++) {
+            take_step(&lease, step, &now);
+        }
+        if (lease.term_ms != rows[i].term_ms || lease.error.code == EA_INVALID) {
+            fail_msg("row %zu ends with a term of %d ms", i, lease.term_ms);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -283,6 +322,7 @@ int main(void)
         cmocka_unit_test(a_job_finishes_and_keeps_its_own_pause),
         cmocka_unit_test(a_command_is_drained_only_in_a_long_backoff),
         cmocka_unit_test(a_checkpoint_is_compared_and_written_under_one_lease),
+        cmocka_unit_test(a_write_doubles_its_term_if_the_lease_expires),
         cmocka_unit_test(the_end_of_a_pause_is_in_the_past_on_a_slower_clock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
