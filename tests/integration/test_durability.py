@@ -10,6 +10,7 @@ import subprocess
 import pytest
 import yaml
 
+from harness.electctl import Electctl
 from harness.previous import ROOT, SAMPLE, released
 from harness.program import wait_for
 from harness.redis import Server
@@ -202,20 +203,74 @@ def test_an_unreadable_journal_stops_the_start(agent, obstacle, cause):
     assert (read(agent.start(), "feed"), leader_of(agent, "feed")) == ("offset=42", "a")
 
 
-@pytest.mark.parametrize("change, value, message, level", [
-    (lambda text: text, "offset=2", None, None),
-    (lambda text: text.replace(b"offset=1", b"offset=7"), "offset=2", "skipping a damaged line", "warn"),
-    (lambda text: text.replace(b"offset=2", b"offset=7"), "offset=1", "skipping a damaged line", "warn"),
-    (lambda text: text.replace(b"set=2\n", b"      "), "offset=1", "skipping an incomplete last line", "info"),
-], ids=["intact", "first line", "last line", "interrupted write"])
-def test_a_damaged_line_of_the_journal_is_logged(agent, change, value, message, level):
+def tear(text):
+    return text.replace(b"set=2\n", b"      ")
+
+
+@pytest.mark.parametrize("change, value", [(lambda text: text, "offset=2"), (tear, "offset=1")], ids=["intact", "interrupted write"])
+def test_an_unacknowledged_write_does_not_stop_the_start(agent, change, value):
     journal = with_checkpoints(agent, "offset=1", "offset=2")
     agent.kill()
     journal.write_bytes(change(journal.read_bytes()))
     assert read(agent.start(), "feed") == value
     agent.stop()
-    assert says(agent, message, f'"level":"{level}', "default/feed") if message else not says(agent, "skipping")
-    assert len(warnings(agent)) == (level == "warn")
+    assert bool(says(agent, "skipping an interrupted write", "default/feed")) == (change is tear)
+    assert not warnings(agent)
+    assert read(agent.start(), "feed") == value
+
+
+@pytest.mark.parametrize("end, change, value", [
+    ("kill", lambda text: text.replace(b"offset=1", b"offset=7"), "offset=2"),
+    ("kill", lambda text: text.replace(b"offset=2", b"offset=7"), "offset=1"),
+    ("stop", lambda text: text[:-3], "offset=1"),
+], ids=["first line", "last line", "truncated file"])
+def test_a_damaged_line_stops_the_start_until_it_is_deleted(agent, end, change, value):
+    journal = with_checkpoints(agent, "offset=1", "offset=2")
+    getattr(agent, end)()
+    journal.write_bytes(damaged := change(journal.read_bytes()))
+    for _ in range(2):
+        assert agent.spawn().ended() == 65
+        assert says(agent, f"damaged lines in {journal}", "delete each logged line")
+        assert says(agent, "damaged line in the options file", "default/feed")
+        assert journal.read_bytes() == damaged
+    line = re.search(r'"line":(\d+)', agent.output)[1]
+    subprocess.run(["sed", "-i", f"{line}d", journal], check=True, timeout=60)
+    assert (read(agent.start(), "feed"), leader_of(agent, "feed")) == (value, "a")
+
+
+def test_a_power_failure_during_a_long_write_does_not_stop_the_start(on_disk, disk):
+    for seed in range(8):
+        agent = on_disk()
+        assert campaign(agent, "feed", "a", TERM)[0] == write(agent, "feed", str(seed))[0] == 200
+        disk.hang.touch()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pool.submit(write, agent, "feed", "%" * 1000)
+            wait_for(lambda: b"%25" * 1000 in (disk.root / "db/leases.options").read_bytes(), "the unsynced write")
+            agent.kill()
+        disk.lose_power(random.Random(seed))
+        agent = on_disk()
+        assert read(agent, "feed") in (str(seed), "%" * 1000)
+        agent.stop()
+
+
+def test_all_threads_share_the_commits_of_a_slow_disk(on_disk, disk):
+    """Otherwise, the threads take turns, and each request waits for twice as many commits."""
+    agent = on_disk()
+    elections = [f"feed-{number}" for number in range(16)]
+    for election in elections:
+        assert campaign(agent, election, "a", TERM)[0] == 200
+    disk.delay.write_text("250")
+    before = disk.syncs()
+    with concurrent.futures.ThreadPoolExecutor(len(elections)) as pool:
+        list(pool.map(lambda election: [write(agent, election, str(value)) for value in range(6)], elections))
+    print("SYNCS", disk.syncs() - before)
+
+
+def test_checkpoints_set_lengthens_its_term_on_a_slow_disk(on_disk, disk):
+    agent = on_disk()
+    disk.delay.write_text("550")
+    code, _, err = Electctl(agent).run("checkpoints", "set", "feed", "600")
+    assert (code, read(agent, "feed")) == (0, "600"), err
 
 
 def compose_options():

@@ -5,6 +5,7 @@
  *   INODE     the content of a file at its last sync; for a directory, one line "INODE NAME" for each entry
  *   boot_id   replaces the kernel's boot ID
  *   hang      blocks every sync for as long as it exists
+ *   delay     the milliseconds that each sync takes, if it exists
  *   syncs     grows by one byte with each sync
  */
 #include <dirent.h>
@@ -57,6 +58,12 @@ static void begin_sync(void)
     char path[PATH_MAX];
     while (access(path_of(path, "hang"), F_OK) == 0) {
         (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+    }
+    if (access(path_of(path, "delay"), F_OK) == 0) {
+        char ms[16] = "";
+        int delay = open_file(path, O_RDONLY);
+        require(read(delay, ms, sizeof ms - 1) >= 0 && close(delay) == 0);
+        (void)usleep((useconds_t)strtoul(ms, NULL, 10) * 1000);
     }
     int fd = open_file(path_of(path, "syncs"), O_WRONLY | O_APPEND | O_CREAT);
     require(write(fd, ".", 1) == 1 && close(fd) == 0);

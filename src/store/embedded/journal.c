@@ -29,6 +29,7 @@
 #define PADDING_BYTES ((size_t)64 * 1024)
 
 #define DAMAGED_LINES_LOGGED 10
+#define SECTOR_BYTES         512
 
 /* The maximum size of a journal that is read. A valid journal never gets this large. */
 #define FILE_BYTES_MAX ((off_t)1024 * 1024 * 1024)
@@ -200,8 +201,6 @@ struct line_index {
     struct map lines;
     struct arena arena;
     uint64_t seed;
-    const char *path; /* if it is not NULL, damaged lines are logged */
-    unsigned n_damaged;
     void (*visit)(void *arg, struct str line);
     void *arg;
 };
@@ -235,41 +234,11 @@ static struct latest_line *find_latest(const struct line_index *index, XXH128_ha
     return NULL;
 }
 
-static struct str without_padding(struct str text)
-{
-    while (text.n > 0 && text.p[text.n - 1] == ' ') {
-        text.n--;
-    }
-    return text;
-}
-
-static void report_damage(struct line_index *index, struct str line, uint64_t number, bool is_complete)
-{
-    if (index->path == NULL || index->n_damaged == DAMAGED_LINES_LOGGED || matches_checksum(line) ||
-        without_padding(line).n == 0) {
-        return;
-    }
-    enum attachment_type type;
-    struct str name = name_of(line, &type);
-    name.n = name.n < KIND_BYTES_MAX + 1 + NAME_BYTES_MAX ? name.n : KIND_BYTES_MAX + 1 + NAME_BYTES_MAX;
-    if (!is_complete) { /* This is the normal result of a crash during a write. */
-        log_info("store", "skipping an incomplete last line of the options file",
-                 LOG_TEXT("file", index->path), LOG_STR("election", name));
-    } else {
-        log_warning("store",
-                    "skipping a damaged line of the options file; a checkpoint, job record or option may "
-                    "have an older value",
-                    LOG_TEXT("file", index->path), LOG_UINT("line", number), LOG_STR("election", name));
-        index->n_damaged++;
-    }
-}
-
 static void index_line(void *arg, struct str line, uint64_t number, bool is_complete)
 {
     struct line_index *index = arg;
     struct journal_entry entry;
     if (!journal_entry_parse(line, &entry)) {
-        report_damage(index, line, number, is_complete);
         return;
     }
     XXH128_hash_t hash = hash_of(index, line);
@@ -291,16 +260,13 @@ static void visit_if_latest(void *arg, struct str line, uint64_t number, bool is
     }
 }
 
-/*
- * Visits the last valid line of each election and type, unless it records a deletion. Damaged lines are logged
- * unless `path` is NULL. Returns 0 or an errno value.
- */
-static int for_each_current_line(const struct journal_source *source, const char *path,
+/* Visits the last valid line of each election and type, unless it records a deletion. Returns 0 or an errno value. */
+static int for_each_current_line(const struct journal_source *source,
                                  void (*visit)(void *arg, struct str line), void *arg)
 {
     struct rng rng;
     rng_seed_system(&rng);
-    struct line_index index = {.seed = rng_next(&rng), .path = path, .visit = visit, .arg = arg};
+    struct line_index index = {.seed = rng_next(&rng), .visit = visit, .arg = arg};
     map_init(&index.lines);
     arena_init(&index.arena, NULL, 0);
     int errnum = for_each_line(source, index_line, &index);
@@ -331,8 +297,72 @@ static void visit_entry(void *arg, struct str line)
 void journal_for_each_entry(struct str text, void (*visit)(void *arg, const struct journal_entry *entry),
                             void *arg)
 {
-    (void)for_each_current_line(&(struct journal_source){-1, text}, NULL, visit_entry,
+    (void)for_each_current_line(&(struct journal_source){-1, text}, visit_entry,
                                 &(struct entry_visitor){visit, arg});
+}
+
+/* --- damage --- */
+
+struct damage_check {
+    const char *path;
+    enum journal_ending ending;
+    size_t offset;           /* of the next line */
+    size_t incomplete_bytes; /* the size of an interrupted last line */
+    uint64_t n_damaged;
+    struct buf *damaged_lines; /* receives them, unless it is NULL */
+};
+
+static bool is_padding(struct str text)
+{
+    while (text.n > 0 && text.p[text.n - 1] == ' ') {
+        text.n--;
+    }
+    return text.n == 0;
+}
+
+/* A disk writes the sectors of an append in any order. One that it has not written still holds padding. */
+static bool has_unwritten_sector(struct str line, size_t offset)
+{
+    for (size_t at = 0, n; at < line.n; at += n) {
+        n = SECTOR_BYTES - (offset + at) % SECTOR_BYTES;
+        if (is_padding(str_from(line.p + at, n < line.n - at ? n : line.n - at))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_interrupted(enum journal_ending ending, struct str line, size_t offset, bool is_complete)
+{
+    return ending != JOURNAL_CLOSED && (!is_complete || has_unwritten_sector(line, offset) ||
+                                        (ending == JOURNAL_UNSYNCED && memchr(line.p, '\0', line.n) != NULL));
+}
+
+static void check_line(void *arg, struct str line, uint64_t number, bool is_complete)
+{
+    struct damage_check *check = arg;
+    size_t offset = check->offset;
+    check->offset += line.n + 1;
+    if (matches_checksum(line) || is_padding(line)) {
+        return;
+    }
+    enum attachment_type type;
+    struct str name = name_of(line, &type);
+    name.n = name.n < KIND_BYTES_MAX + 1 + NAME_BYTES_MAX ? name.n : KIND_BYTES_MAX + 1 + NAME_BYTES_MAX;
+    if (is_interrupted(check->ending, line, offset, is_complete)) {
+        log_info("store", "skipping an interrupted write in the options file", LOG_TEXT("file", check->path),
+                 LOG_STR("election", name));
+        check->incomplete_bytes = is_complete ? 0 : line.n;
+        return;
+    }
+    if (check->n_damaged++ < DAMAGED_LINES_LOGGED) {
+        log_error("store", "damaged line in the options file; the agent cannot start until it is removed",
+                  LOG_TEXT("file", check->path), LOG_UINT("line", number), LOG_STR("election", name));
+    }
+    if (check->damaged_lines != NULL) {
+        buf_add_str(check->damaged_lines, line);
+        buf_add_str(check->damaged_lines, STR("\n"));
+    }
 }
 
 /* --- the file --- */
@@ -403,14 +433,15 @@ static void add_line(void *arg, struct str line)
     }
 }
 
-/* Replaces the journal with a new file that has only the current entries. */
-static void compact(struct journal *journal, const struct journal_source *source)
+/* Replaces the journal with a new file that has only the text `first` and the current entries. */
+static bool compact(struct journal *journal, const struct journal_source *source, struct str first)
 {
     char new_path[sizeof journal->path + 8];
     (void)snprintf(new_path, sizeof new_path, "%s.new", journal->path);
     int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
     struct compacted_file file = {.fd = fd, .errnum = fd < 0 ? errno : 0, .pending = BUF_EMPTY};
-    int errnum = for_each_current_line(source, journal->path, add_line, &file);
+    buf_add_str(&file.pending, first);
+    int errnum = for_each_current_line(source, add_line, &file);
     write_pending(&file);
     buf_fini(&file.pending);
     errno = errnum != 0 ? errnum : file.errnum;
@@ -424,14 +455,36 @@ static void compact(struct journal *journal, const struct journal_source *source
         journal->bytes = file.bytes;
         journal->padded_bytes = 0;
         journal->compacted_bytes = file.bytes;
-    } else {
-        report_failure(journal, "compact");
-        journal->compacted_bytes = journal->bytes; /* do not retry until the file has doubled again */
-        if (fd >= 0) {
-            (void)close(fd);
-            (void)unlink(new_path);
-        }
+        return true;
     }
+    report_failure(journal, "compact");
+    journal->compacted_bytes = journal->bytes; /* do not retry until the file has doubled again */
+    if (fd >= 0) {
+        (void)close(fd);
+        (void)unlink(new_path);
+    }
+    return false;
+}
+
+/* Damaged lines are kept. Otherwise, the next start would use an older value, or none, without an error. */
+static void compact_while_open(struct journal *journal)
+{
+    struct journal_source source;
+    struct buf damaged_lines = BUF_EMPTY;
+    struct damage_check check = {
+        .path = journal->path, .ending = JOURNAL_INTERRUPTED, .damaged_lines = &damaged_lines};
+    size_t bytes;
+    if (open_source(journal, &source, &bytes) == 0 && source.fd >= 0) {
+        errno = for_each_line(&source, check_line, &check);
+        if (errno == 0) {
+            (void)compact(journal, &source, buf_str(&damaged_lines));
+        } else {
+            (void)report_failure(journal, "compact");
+            journal->compacted_bytes = journal->bytes;
+        }
+        (void)close(source.fd);
+    }
+    buf_fini(&damaged_lines);
 }
 
 static bool sync_directory_of(const char *file)
@@ -456,22 +509,34 @@ static bool sync_file(struct journal *journal)
     return sync_directory(journal) && fdatasync(journal->fd) == 0;
 }
 
-enum err journal_open(struct journal *journal, const char *directory, bool sync,
+enum err journal_open(struct journal *journal, const char *directory, bool sync, enum journal_ending ending,
                       void (*visit)(void *arg, const struct journal_entry *entry), void *arg,
                       struct error *error)
 {
     struct journal_source source;
     *journal = (struct journal){.fd = -1, .sync = sync};
     (void)snprintf(journal->path, sizeof journal->path, "%s/leases.options", directory);
+    struct damage_check check = {.path = journal->path, .ending = ending};
     int errnum = open_source(journal, &source, &journal->bytes);
     if (source.fd >= 0) {
         char last = '\0';
         journal->ends_in_line = pread(source.fd, &last, 1, (off_t)journal->bytes - 1) != 1 || last != '\n';
-        errnum = for_each_current_line(&source, NULL, visit_entry, &(struct entry_visitor){visit, arg});
-        if (errnum == 0) {
-            compact(journal, &source);
+        errnum = for_each_line(&source, check_line, &check);
+        if (errnum == 0 && check.n_damaged == 0) {
+            errnum = for_each_current_line(&source, visit_entry, &(struct entry_visitor){visit, arg});
+            if (errnum == 0 && !compact(journal, &source, STR("")) && check.incomplete_bytes > 0) {
+                /* The next start could not tell this line from a damaged one. */
+                (void)!truncate(journal->path, (off_t)(journal->bytes - check.incomplete_bytes));
+            }
         }
         (void)close(source.fd);
+    }
+    if (check.n_damaged > 0) {
+        return error_set(error, EA_CORRUPT,
+                         "damaged lines in %s: %" PRIu64
+                         "; delete each logged line, and then check the checkpoint "
+                         "and options of its election",
+                         journal->path, check.n_damaged);
     }
     if (errnum != 0) {
         char message[128];
@@ -542,12 +607,7 @@ int journal_append(struct journal *journal, struct str lines, bool needs_sync)
     journal->ends_in_line = false;
     journal->bytes = end;
     if (journal->bytes > COMPACT_BYTES && journal->bytes > 2 * journal->compacted_bytes) {
-        struct journal_source source;
-        size_t bytes;
-        if (open_source(journal, &source, &bytes) == 0 && source.fd >= 0) {
-            compact(journal, &source);
-            (void)close(source.fd);
-        }
+        compact_while_open(journal);
     }
     return 0;
 }
@@ -574,7 +634,7 @@ void journal_close(struct journal *journal)
     if (journal->padded_bytes > 0) {
         truncate_file(journal);
     }
-    if (!journal->sync && !sync_file(journal)) {
+    if (!sync_file(journal)) { /* Even with `sync`, the last lines may not have needed it. */
         char message[128];
         log_error("store", "cannot write the last changes before shutdown", LOG_TEXT("file", journal->path),
                   LOG_TEXT("why", strerror_r(errno, message, sizeof message)));

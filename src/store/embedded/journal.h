@@ -2,9 +2,9 @@
  * An append-only text file for the data that the database format has no fields for: election options, a lock
  * delay in progress, leader metadata and checkpoints. Losing the journal never causes two leaders.
  *
- * Each change is one line, and the last line for an election and type wins. Malformed lines are skipped.
- * CHECKSUM is the XXH64 of the rest of the line after the space, in 16 hexadecimal digits. Options are stored
- * as:
+ * Each change is one line, and the last line for an election and type wins. CHECKSUM is the XXH64 of the rest
+ * of the line after the space, in 16 hexadecimal digits. A line with a valid checksum and an unknown format is
+ * skipped. Options are stored as:
  *
  *   CHECKSUM KIND/ELECTION \t OPTIONS \t LOCKED LEADER \n
  *
@@ -79,11 +79,18 @@ struct journal {
     bool failed;            /* the last operation failed, and that was logged */
 };
 
+/* How the previous run ended. This determines which invalid lines can be the result of an interrupted write. */
+enum journal_ending {
+    JOURNAL_INTERRUPTED, /* an incomplete last line, and lines in which a sector still holds padding */
+    JOURNAL_UNSYNCED, /* The host failed without `sync`, so lines can also have unwritten blocks of zeros. */
+    JOURNAL_CLOSED    /* none */
+};
+
 /*
- * Passes the current entries of an existing journal to `visit`, logs its damaged lines, and compacts the file.
- * Fails with EA_IO if the file cannot be read.
+ * Passes the current entries of an existing journal to `visit`, and compacts the file. Fails with EA_IO if the file
+ * cannot be read. If it has damaged lines, logs them and fails with EA_CORRUPT. A failure does not change the file.
  */
-enum err journal_open(struct journal *journal, const char *directory, bool sync,
+enum err journal_open(struct journal *journal, const char *directory, bool sync, enum journal_ending ending,
                       void (*visit)(void *arg, const struct journal_entry *entry), void *arg,
                       struct error *error) EA_MUST_CHECK;
 /*

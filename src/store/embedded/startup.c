@@ -282,6 +282,9 @@ static void recover_header(struct startup *s, const struct startup_load *load)
     if (load->found && may_have_lost_writes(&load->old, s->boot_id)) {
         s->quarantine_ms = load->old.longest_ms;
         s->header.longest_ms = load->old.longest_ms;
+        s->journal_ending = JOURNAL_UNSYNCED;
+    } else if (load->found && load->old.clean) {
+        s->journal_ending = JOURNAL_CLOSED;
     }
     if (s->quarantine_ms == 0) {
         memcpy(s->header.boot_id, s->boot_id, BOOT_ID_BYTES);

@@ -15,7 +15,7 @@ class VolatileDisk:
     def __init__(self, directory: pathlib.Path) -> None:
         self.root, self.record = directory / "disk", directory / "synced"
         self.root.mkdir(parents=True)
-        self.hang = self.record / "hang"
+        self.hang, self.delay = self.record / "hang", self.record / "delay"
         self.boot()
 
     def boot(self) -> None:

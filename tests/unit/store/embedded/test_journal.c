@@ -37,7 +37,9 @@ static const char *open_again(struct shelf *shelf)
 {
     journal_close(&shelf->journal);
     shelf->seen[0] = '\0';
-    assert_int_equal(journal_open(&shelf->journal, shelf->directory, shelf->sync, see, shelf, NULL), EA_OK);
+    assert_int_equal(
+        journal_open(&shelf->journal, shelf->directory, shelf->sync, JOURNAL_INTERRUPTED, see, shelf, NULL),
+        EA_OK);
     return shelf->seen;
 }
 
@@ -96,21 +98,77 @@ static void the_last_word_of_each_election_counts(void **state)
     assert_string_equal(open_again(shelf), expected);
 }
 
-static void damaged_lines_are_left_out(void **state)
+static enum err open_after(struct shelf *shelf, enum journal_ending ending)
+{
+    journal_close(&shelf->journal);
+    shelf->seen[0] = '\0';
+    return journal_open(&shelf->journal, shelf->directory, shelf->sync, ending, see, shelf, NULL);
+}
+
+static void overwrite(const struct shelf *shelf, off_t at, size_t n, char byte)
+{
+    char bytes[1024];
+    int fd = open(shelf->file, O_WRONLY);
+    assert_int_equal(pwrite(fd, memset(bytes, byte, n), n, at), n);
+    (void)close(fd);
+}
+
+static void only_an_interrupted_write_is_skipped(void **state)
+{
+    enum { CRASH = 1 << JOURNAL_INTERRUPTED, UNSYNCED = 1 << JOURNAL_UNSYNCED, CLOSED = 1 << JOURNAL_CLOSED };
+    static const struct {
+        off_t at; /* from the end if it is not positive */
+        size_t n; /* 0 truncates the file */
+        char byte;
+        unsigned opens_after;
+    } rows[] = {
+        {0, 100, ' ', CRASH | UNSYNCED | CLOSED},
+        {-1, 0, 0, CRASH | UNSYNCED | CLOSED},
+        {-3, 0, 0, CRASH | UNSYNCED},
+        {-3, 100, ' ', CRASH | UNSYNCED},
+        {-3, 100, '\0', CRASH | UNSYNCED},
+        {512, 512, ' ', CRASH | UNSYNCED},
+        {512, 512, '\0', UNSYNCED},
+        {513, 512, ' ', 0},
+        {3, 1, 'x', 0},
+        {30, 1, '\n', 0},
+        {-3, 1, 'x', 0},
+    };
+    struct shelf *shelf = *state;
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        for (enum journal_ending ending = JOURNAL_INTERRUPTED; ending <= JOURNAL_CLOSED; ending++) {
+            (void)unlink(shelf->file);
+            (void)open_again(shelf);
+            for (int line = 0; line < 50; line++) {
+                add(shelf, "a", 1, 0);
+            }
+            off_t at = rows[i].at > 0 ? rows[i].at : size_of(shelf) + rows[i].at;
+            if (rows[i].n == 0) {
+                assert_int_equal(truncate(shelf->file, at), 0);
+            }
+            overwrite(shelf, at, rows[i].n, rows[i].byte);
+            off_t size = size_of(shelf);
+            bool opens = (rows[i].opens_after & 1U << ending) != 0;
+            if (open_after(shelf, ending) != (opens ? EA_OK : EA_CORRUPT)) {
+                fail_msg("row %zu, ending %d", i, ending);
+            }
+            assert_string_equal(shelf->seen, opens ? "default/a 1 0 the leader; " : "");
+            assert_int_equal(size_of(shelf) < size, opens);
+        }
+    }
+}
+
+static void a_compaction_keeps_a_damaged_line(void **state)
 {
     struct shelf *shelf = *state;
     (void)open_again(shelf);
     add(shelf, "a", 1, 0);
-    off_t first = size_of(shelf);
-    add(shelf, "b", 2, 0);
-    add(shelf, "c", 3, 0);
-    int fd = open(shelf->file, O_WRONLY);
-    assert_int_equal(pwrite(fd, "x", 1, first + 30), 1);
-    assert_int_equal(ftruncate(fd, size_of(shelf) - 3), 0); /* the machine lost its power */
-    (void)close(fd);
-    assert_string_equal(open_again(shelf), "default/a 1 0 the leader; ");
-    add(shelf, "d", 4, 0);
-    assert_string_equal(open_again(shelf), "default/a 1 0 the leader; default/d 4 0 the leader; ");
+    overwrite(shelf, 30, 1, 'x');
+    for (int i = 0; i < 40000; i++) {
+        add(shelf, "b", 1, i + 1);
+    }
+    assert_in_range(size_of(shelf), 1, 1100000);
+    assert_int_equal(open_after(shelf, JOURNAL_INTERRUPTED), EA_CORRUPT);
 }
 
 static void a_partial_line_does_not_damage_the_next_if_compaction_fails(void **state)
@@ -126,7 +184,8 @@ static void a_partial_line_does_not_damage_the_next_if_compaction_fails(void **s
     assert_int_equal(rmdir(new_file), 0);
     add(shelf, "b", 2, 0);
     add(shelf, "c", 3, 0);
-    assert_string_equal(open_again(shelf), "default/b 2 0 the leader; default/c 3 0 the leader; ");
+    assert_int_equal(open_after(shelf, JOURNAL_CLOSED), EA_OK);
+    assert_string_equal(shelf->seen, "default/b 2 0 the leader; default/c 3 0 the leader; ");
 }
 
 static void it_does_not_grow_without_end(void **state)
@@ -181,7 +240,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         HOLDS(the_last_word_of_each_election_counts),
-        HOLDS(damaged_lines_are_left_out),
+        HOLDS(only_an_interrupted_write_is_skipped),
+        HOLDS(a_compaction_keeps_a_damaged_line),
         HOLDS(a_partial_line_does_not_damage_the_next_if_compaction_fails),
         HOLDS(it_does_not_grow_without_end),
         HOLDS(synced_appends_overwrite_padding_that_closing_removes),
