@@ -10,7 +10,7 @@
  *            "duration_ms":…,"error":…,"local_time":…}
  *
  * The first four members describe the last successful run. They are absent until the job has succeeded.
- * The first format has only those members. A rare job's record can keep its format long after an upgrade.
+ * The first format has only those members, and needs all four. A rare job's record can keep its format long after an upgrade.
  * Every release ignores the members that it does not know, and drops them when it writes the record.
  *
  * Records are plain values that the caller owns. Any thread can use these functions.

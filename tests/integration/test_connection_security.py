@@ -8,8 +8,10 @@ import pytest
 
 from harness import certificates
 from harness.agent import Agent
+from harness.election import Node
 from harness.postgres import Postgres
 from harness.program import wait_for
+from harness.rest_calls import campaign
 from harness.servers import INSTALLED
 from test_postgres_clients import electctl, job_runs
 from test_redis_tls import TlsServer, pki, secure, trusting  # noqa: F401
@@ -21,6 +23,11 @@ CA_ONLY = "note: encrypted with TLS and the CA is trusted, but the host name is 
 UNVERIFIED = "note: encrypted with TLS, but the certificate is not verified"
 LOCAL = "ok: not encrypted"
 PLAINTEXT_WARNING = "without TLS; set sslmode=verify-full"
+EMPTY_VARIABLES = {"PG" + name: "" for name in """
+    APPNAME CHANNELBINDING CLIENTENCODING CONNECT_TIMEOUT DATABASE DATESTYLE GEQO GSSDELEGATION GSSENCMODE GSSLIB HOST HOSTADDR
+    KRBSRVNAME LOADBALANCEHOSTS LOCALEDIR MAXPROTOCOLVERSION MINPROTOCOLVERSION OPTIONS PASSFILE PASSWORD PORT REQUIREAUTH REQUIREPEER
+    REQUIRESSL SERVICE SERVICEFILE SSLCERT SSLCERTMODE SSLCOMPRESSION SSLCRL SSLCRLDIR SSLKEY SSLMAXPROTOCOLVERSION
+    SSLMINPROTOCOLVERSION SSLMODE SSLNEGOTIATION SSLROOTCERT SSLSNI SYSCONFDIR TARGETSESSIONATTRS TZ USER""".split()}
 
 
 @pytest.fixture(scope="module")
@@ -46,8 +53,8 @@ def test_provider_url_with_direct_tls(server: Postgres) -> None:
     assert untrusted.returncode == 78 and "certificate verify failed" in untrusted.stderr
 
 
-def test_ca_without_sslmode_is_reported(server: Postgres, agents: Callable[..., Agent]) -> None:
-    store = f"{server.url()}?sslrootcert={server.directory}/other-ca.crt"
+def test_a_ca_with_an_optional_sslmode_is_reported(server: Postgres, agents: Callable[..., Agent]) -> None:
+    store = f"{server.url()}?sslmode=prefer&sslrootcert={server.directory}/other-ca.crt"
     agent = agents(DRIVER=None, STORE=store).start()
     agent.wait_for(lambda: PLAINTEXT_WARNING in agent.output, "the warning")
     assert electctl("doctor", "--store", store).stdout.count(PLAINTEXT_WARNING) == 1
@@ -55,10 +62,50 @@ def test_ca_without_sslmode_is_reported(server: Postgres, agents: Callable[..., 
 
 
 @pytest.mark.parametrize("query, expected", [
-    ("sslrootcert={}/other-ca.crt", LOCAL), ("ssl=true", UNVERIFIED), ("sslmode=require&sslrootcert={}/ca.crt", CA_ONLY),
+    ("sslmode=prefer&sslrootcert={}/other-ca.crt", LOCAL), ("ssl=require", UNVERIFIED),
+    ("sslmode=require&sslrootcert={}/ca.crt", CA_ONLY),
     ("sslmode=verify-full&sslrootcert={}/ca.crt", VERIFIED)])
 def test_doctor_reports_the_postgres_connection(server: Postgres, tmp_path: Path, query: str, expected: str) -> None:
     assert connections("--store", f"{server.url()}?{query.format(server.directory)}", HOME=str(tmp_path)) == [expected]
+
+
+@pytest.mark.parametrize("host, query, system_ca, error", [
+    ("127.0.0.1", "ssl=true", "ca.crt", None),
+    ("127.0.0.1", "ssl=true", "other-ca.crt", "certificate verify failed"),
+    ("127.0.0.1", "ssl=true&sslrootcert={}/ca.crt", "other-ca.crt", None),
+    ("127.0.0.1", "ssl=true&sslmode=require", "other-ca.crt", None),
+    ("127.0.0.1", "sslrootcert={}/other-ca.crt", "ca.crt", "certificate verify failed"),
+    ("localhost", "sslrootcert={}/ca.crt", "ca.crt", "does not match host name"),
+    ("localhost", "sslrootcert={}/ca.crt&sslmode=verify-ca", "other-ca.crt", None),
+])
+def test_the_server_is_verified_unless_the_url_has_an_sslmode(
+        server: Postgres, tmp_path: Path, host: str, query: str, system_ca: str, error: str | None) -> None:
+    store = f"{server.url().replace('127.0.0.1', host)}?hostaddr=127.0.0.1&{query.format(server.directory)}"
+    done = electctl("run", "--store", store, "--wait", "60s", "job", "--", "true", SSL_CERT_FILE=server.directory / system_ca, HOME=tmp_path)
+    assert (done.returncode, done.stderr) == (0, "") if error is None else done.returncode == 78 and error in done.stderr, done.stderr
+
+
+def check_empty_variables(server: Postgres, **env: str) -> None:
+    command = "sh", "-uc", 'echo "ran$PGSSLMODE"'
+    done = electctl("run", "--store", server.url(), "--wait", "60s", "job", "--", *command, **EMPTY_VARIABLES, **env)
+    assert (done.returncode, done.stdout, done.stderr) == (0, "ran\n", "")
+    assert connections("--store", server.url(), **EMPTY_VARIABLES, **env) == [UNVERIFIED]
+
+
+def test_empty_variables_are_unset(server: Postgres, agents: Callable[..., Agent], monkeypatch: pytest.MonkeyPatch) -> None:
+    check_empty_variables(server)
+    agent = agents(DRIVER=None, STORE=server.url())
+    environment = {**agent.environment(), **EMPTY_VARIABLES}
+    monkeypatch.setattr(agent, "environment", lambda: environment)
+    assert campaign(agent.start(), "empty", "ann", 60000)[1]["elected"]
+    with monkeypatch.context() as patch:
+        for name in EMPTY_VARIABLES:
+            patch.setenv(name, "")
+        node = Node(server.url(), "bob", "library")
+    try:
+        node.wait("start")
+    finally:
+        node.end()
 
 
 @pytest.mark.thorough
@@ -75,6 +122,7 @@ def test_libpq_18_receives_its_parameters(server: Postgres, tmp_path: Path) -> N
     if not library.exists():
         pytest.skip("libpq=18 is not installed: tools/deps.sh takes it from conda-forge where there is micromamba")
     env = {"LD_LIBRARY_PATH": str(library)}
+    check_empty_variables(server, **env)
     store = f"{server.url()}?sslmode=require&gssdelegation=0&sslcertmode=disable&sslkeylogfile={tmp_path}/keys&"
     assert job_runs(store + "require_auth=scram-sha-256&load_balance_hosts=random", **env) and (tmp_path / "keys").exists()
     for parameter, error in ("load_balance_hosts=yes", "invalid load_balance_hosts"), ("require_auth=gss", "authentication method"):

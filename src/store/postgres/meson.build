@@ -9,6 +9,7 @@ store_postgres_lib = static_library(
     'connection.c',
     'ddl.c',
     'epoch.c',
+    'environment.c',
     'examine.c',
     'failure.c',
     'feed.c',

@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "store/postgres/environment.h"
 #include "store/postgres/newer.h"
 #include "store/postgres/tls.h"
 
@@ -185,14 +186,30 @@ static enum err check_dry_run(const PGconn *conn, struct error *error)
  * libpq validates some parameters after target_session_attrs, such as load_balance_hosts. An invalid numeric address
  * stops it later, and still before it opens a socket. The password keeps it from reading the password file.
  */
-static enum err check_late_parameters(struct pg_target *target, struct error *error)
+static PGconn *late_dry_run(struct pg_target *target)
 {
     static const char *const stop[][2] = {
         {"host", "dry-run"}, {"hostaddr", "dry-run"}, {"port", "5432"}, {"password", "none"}};
-    PGconn *conn = start(target, stop, ARRAY_LENGTH(stop));
+    return start(target, stop, ARRAY_LENGTH(stop));
+}
+
+static enum err check_late_parameters(struct pg_target *target, struct error *error)
+{
+    PGconn *conn = late_dry_run(target);
     enum err err = check_dry_run(conn, error);
     libpq.finish(conn);
     return err;
+}
+
+static void override_empty_variables(struct pg_target *target)
+{
+    PGconn *conn = late_dry_run(target);
+    PQconninfoOption *effective = libpq.conninfo(conn);
+    for (const PQconninfoOption *p = effective; p != NULL && p->keyword != NULL; p++) {
+        add(target, p->keyword, pg_environment_default(p)); /* Both strings are static. */
+    }
+    libpq.conninfoFree(effective);
+    libpq.finish(conn);
 }
 
 /* A variable is never an error, because it may be meant for an application that has a newer libpq. */
@@ -230,6 +247,7 @@ static enum err resolve_silently(struct pg_target *target, struct error *error)
     target->n_hosts = 0;
     target->passfile = NULL;
     arena_reset(&target->names);
+    override_empty_variables(target);
     if (add_tls_overrides(target, error) != EA_OK) {
         return EA_CONFIG;
     }
@@ -289,7 +307,7 @@ enum err pg_target_resolve(struct pg_target *target, struct error *error)
 static void add_parameters(struct pg_target *target, const struct postgres_options *options)
 {
     const PQconninfoOption *given = target->url.parameters;
-    add(target, "fallback_application_name", "election-agent");
+    add(target, "fallback_application_name", PG_APPLICATION_NAME);
     if (pg_parameter(given, "sslrootcert") == NULL) {
         const char *const files[][2] = {
             {"sslrootcert", options->tls_ca}, {"sslcert", options->tls_cert}, {"sslkey", options->tls_key}};
@@ -314,6 +332,7 @@ static enum err parse(struct pg_target *target, const struct postgres_options *o
     if (libpq_load(error) != EA_OK || pg_url_parse(&target->url, options->url, error) != EA_OK) {
         return EA_CONFIG;
     }
+    pg_environment_remove_empty(target->url.parameters);
     add_parameters(target, options);
     return EA_OK;
 }

@@ -85,6 +85,11 @@ enum err pg_tls_choose(const struct pg_url *url, const PQconninfoOption *effecti
     if (is_no_verify || (is_optional && (url->requires_tls || url->direct_tls))) {
         out->mode = "require";
     }
+    /* With libpq's default mode, a server could avoid the URL's CA by declining TLS. */
+    if (is_optional && pg_parameter(url->parameters, "sslmode") == NULL &&
+        pg_parameter(url->parameters, "sslrootcert") != NULL) {
+        out->mode = "verify-full";
+    }
     if (names_ca_in_sslcert(url, effective)) {
         out->root = pg_parameter(effective, "sslcert");
         out->cert = NO_FILE;

@@ -289,7 +289,7 @@ static bool translate_tls(struct translation *t, struct str name, struct str val
     } else if (is_false(value) || t->sslmode.n > 0) {
         return true;
     } else if (str_eq_nocase(value, STR("true")) || str_eq(value, STR("1")) || value.n == 0) {
-        mode = t->form == POSTGRES_FORM_JDBC ? STR("verify-full") : STR("require");
+        mode = STR("verify-full"); /* as in node-postgres, Postgres.js, JDBC and R2DBC */
     }
     buf_clear(&t->sslmode);
     buf_add_str(&t->sslmode, mode);
@@ -342,6 +342,8 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
         }
     } else if (translate_tls(t, name, value)) {
         /* The result is in t->sslmode or t->strict. */
+    } else if (str_eq(name, STR("sslmode")) && value.n == 0) {
+        /* An empty value is unset, and must not override ssl=true. */
     } else if (newer != NULL) {
         err = omit_newer(t->url, newer, "postgresql:///?options=", given, error);
     } else if (libpq_accepts(name, value)) {

@@ -103,15 +103,22 @@ static void tls_is_not_weakened_silently(void **state)
         {URL, "PGLOADBALANCEHOSTS", "random", "no warning"},
         {URL, "PGTARGETSESSIONATTRS", "leader", "invalid target_session_attrs"},
         {URL "sslmode=require", "PGSSLNEGOTIATION", "direct", "no warning"},
-        {URL CA, NULL, NULL, "default, sslrootcert: a CA is set"},
+        {URL CA, NULL, NULL, "verify-full, no warning"},
         {URL CA "&sslmode=allow", NULL, NULL, "a CA is set"},
         {URL CA, "PGSSLMODE", "disable", "a CA is set"},
         {URL CA, "PGSSLMODE", "verify-full", "no warning"},
-        {URL CA "&useSSL=true", NULL, NULL, "require, no warning"},
+        {URL CA "&useSSL=true", NULL, NULL, "verify-full, no warning"},
         {URL, "PGSSLROOTCERT", "/dev/null", "a CA is set"},
         {URL "sslmode=disable", "PGSSLROOTCERT", "/dev/null", "no warning"},
-        {URL "ssl=true", NULL, NULL, "require, no warning"},
-        {URL "ssl=true", "PGSSLMODE", "verify-full", "overrides a stricter default"},
+        {URL "ssl=true", NULL, NULL, "verify-full, no warning"},
+        {URL "ssl=true&sslmode=", NULL, NULL, "verify-full, no warning"},
+        {URL "ssl=1&" CA, "PGSSLMODE", "require", "verify-full, no warning"},
+        {URL CA, "PGSSLMODE", "", "verify-full, no warning"},
+        {URL CA, "PGSSLMODE", "verify-ca", "default, no warning"},
+        {URL CA "&sslmode=require", NULL, NULL, "require, no warning"},
+        {"user=app " CA, NULL, NULL, "verify-full, no warning"},
+        {URL "ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory", NULL, NULL, "require, no warning"},
+        {URL "ssl=require", "PGSSLMODE", "verify-full", "overrides a stricter default"},
         {URL "ssl=true&sslmode=require", "PGSSLMODE", "verify-full", "no warning"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
@@ -121,7 +128,7 @@ static void tls_is_not_weakened_silently(void **state)
     }
     load_as_version_15();
     expect(URL, "/dev/null", "verify-full, no warning");
-    expect(URL "ssl=true", "/dev/null", "overrides a stricter default");
+    expect(URL "ssl=require", "/dev/null", "overrides a stricter default");
     expect(URL "sslmode=prefer", "/dev/null", "a CA is set");
     /* If the real libpq is 17 or later, it reads the variable and rejects the default sslmode. */
     PQconninfoOption *known = libpq.conninfoParse("sslnegotiation=direct", NULL);
@@ -130,9 +137,31 @@ static void tls_is_not_weakened_silently(void **state)
     libpq.conninfoFree(known);
 }
 
+static void an_empty_variable_is_unset(void **state)
+{
+    /* The URL, an empty variable, another one and its value, the outcome, and the value that remains. */
+    static const char *const rows[][6] = {
+        {URL, "PGSSLMODE", "PGUSER", "a", "prefer, no warning", ""},
+        {URL, "PGSSLMODE", "PGREQUIRESSL", "1", "require, no warning", ""},
+        {URL "sslmode=disable", "PGSSLMODE", "PGUSER", "a", "disable, no warning", ""},
+        {URL, "PGTARGETSESSIONATTRS", "PGCHANNELBINDING", "", "default, no warning", ""},
+        {URL, "PGTZ", "PGUSER", "a", "default, no warning", NULL},
+        {URL, "PGSERVICE", "PGUSER", "a", "default, no warning", NULL},
+        {URL, "PGSERVICEFILE", "PGSERVICE", "", "default, no warning", ""},
+        {URL, "PGSERVICEFILE", "PGSERVICE", "missing", "definition of service", NULL},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        load_as_version_15();
+        assert_true(setenv(rows[i][1], "", 1) == 0 && setenv(rows[i][2], rows[i][3], 1) == 0);
+        expect(rows[i][0], NULL, rows[i][4]);
+        assert_int_equal(getenv(rows[i][1]) != NULL, rows[i][5] != NULL);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(an_empty_variable_is_unset),
         cmocka_unit_test(newer_parameter_works_or_names_its_version),
         cmocka_unit_test(tls_is_not_weakened_silently),
     };
