@@ -127,6 +127,11 @@ void cas_list(struct cas_store *store, struct cas_job *job)
                                             : STR("elections are being reloaded; retry later"));
         return;
     }
+    /* An export must have every acknowledged value, and an import skips the values that it finds here. */
+    if (request->is_complete &&
+        !cas_catch_up(job, request->export_began.us != 0 ? request->export_began : request->start)) {
+        return;
+    }
     election_request_clear(request, EA_OK, STR(""));
     if (request->op == OP_LIST_CHECKPOINTS) {
         list_checkpoints(store, request);

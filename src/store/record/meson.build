@@ -5,6 +5,7 @@ store_record_lib = static_library(
     'cache.c',
     'candidates.c',
     'cas.c',
+    'catch_up.c',
     'foreign_leases.c',
     'holdoff.c',
     'list.c',
