@@ -28,7 +28,8 @@ static bool is_job_record(struct str text)
 {
     return str_starts(text, STR("{")) && !contains(text, "\"forgotten\":true") &&
            ((contains(text, "\"job\":") && contains(text, "\"due_at\":")) ||
-            (contains(text, "\"invoked_at\":") && contains(text, "\"finished_at\":") && contains(text, "\"candidate\":")));
+            (contains(text, "\"invoked_at\":") && contains(text, "\"finished_at\":") &&
+             contains(text, "\"candidate\":")));
 }
 
 /* Undoing the record of a finished attempt would lose its result, so that a job that has succeeded runs again. */

@@ -101,7 +101,7 @@ def test_empty_variables_are_unset(server: Postgres, agents: Callable[..., Agent
     with monkeypatch.context() as patch:
         for name in EMPTY_VARIABLES:
             patch.setenv(name, "")
-        node = Node(server.url(), "bob", "library")
+        node = Node("", "bob", "library", store=server.url())
     try:
         node.wait("start")
     finally:

@@ -234,7 +234,7 @@ static void errors_exit(struct buf *out)
         const char *cause;
     } exits[] = {
         {EA_OK, "Graceful shutdown"},
-        {EA_CORRUPT, "The embedded database is damaged. It was not modified."},
+        {EA_CORRUPT, "A file of the embedded store is damaged. It was not modified."},
         {EA_IO, "I/O error, such as a privileged port or too few file descriptors"},
         {EA_BUSY, "Another process is using a port or the embedded database."},
         {EA_CONFIG, "Invalid setting, or a file or address that cannot be used as configured"},

@@ -241,7 +241,8 @@ static void adapt_term(struct pause_lease *lease, const struct ctl_response *res
                          !mono_before(now, mono_add_ms(sent, lease->term_ms));
     bool is_write_late = lease->step == PAUSE_WRITE && lease->write->compared_token == lease->token &&
                          (err == EA_HELD || err == EA_NOT_FOUND) && !mono_before(now, lease->valid_until);
-    if ((is_grant_late || is_write_late) && !lease->is_term_fixed && 2 * lease->term_ms <= lease->settings->term_max_ms) {
+    if ((is_grant_late || is_write_late) && !lease->is_term_fixed &&
+        2 * lease->term_ms <= lease->settings->term_max_ms) {
         lease->term_ms *= 2;
     } else if (err == EA_INVALID && lease->step != PAUSE_WRITE && lease->term_ms > lease->settings->term_ms) {
         lease->term_ms /= 2; /* It exceeds lease.max_term. */

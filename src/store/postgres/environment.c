@@ -18,7 +18,8 @@ const char *pg_environment_default(const PQconninfoOption *option)
                                               {"sslcertmode", "allow"},
                                               {"min_protocol_version", "3.0"},
                                               {"max_protocol_version", "3.0"}};
-    if (option->envvar == NULL || !is_empty(option->envvar) || option->val == NULL || option->val[0] != '\0') {
+    if (option->envvar == NULL || !is_empty(option->envvar) || option->val == NULL ||
+        option->val[0] != '\0') {
         return NULL;
     }
     if (strcmp(option->keyword, "sslmode") == 0 && str_starts(str_of(getenv("PGREQUIRESSL")), STR("1"))) {
@@ -43,6 +44,9 @@ void pg_environment_remove_empty(const PQconninfoOption *given)
 {
     remove_if_empty("PGTZ");
     remove_if_empty("PGGEQO");
+    if (libpq_major_version() >= 16) {
+        remove_if_empty("PGREQUIREAUTH");
+    }
     if (pg_parameter(given, "service") == NULL) {
         remove_if_empty("PGSERVICE");
     }

@@ -299,13 +299,15 @@ static void a_write_doubles_its_term_if_the_lease_expires(void **state)
         {8000, {SLOW(UNAVAILABLE), STEP(CAMPAIGN, INVALID, "{}"), SLOW(UNAVAILABLE)}, 1000},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        const struct pause_settings settings = {.id = "h.00000001", .term_ms = 1000, .term_max_ms = rows[i].term_max_ms};
+        const struct pause_settings settings = {
+            .id = "h.00000001", .term_ms = 1000, .term_max_ms = rows[i].term_max_ms};
         struct pause_write write = {.value = "new"};
         struct pause_lease lease;
         struct mono now = {1};
         pause_lease_init(&lease, &settings, (struct election_name){STR("k"), STR("e")}, false);
         lease.write = &write;
-        for (const struct scripted_step *step = rows[i].steps; step->json != NULL || step->event != 0; step++) {
+        for (const struct scripted_step *step = rows[i].steps; step->json != NULL || step->event != 0;
+             step++) {
             take_step(&lease, step, &now);
         }
         if (lease.term_ms != rows[i].term_ms || lease.error.code == EA_INVALID) {

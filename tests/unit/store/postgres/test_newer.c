@@ -117,7 +117,8 @@ static void tls_is_not_weakened_silently(void **state)
         {URL CA, "PGSSLMODE", "verify-ca", "default, no warning"},
         {URL CA "&sslmode=require", NULL, NULL, "require, no warning"},
         {"user=app " CA, NULL, NULL, "verify-full, no warning"},
-        {URL "ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory", NULL, NULL, "require, no warning"},
+        {URL "ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory", NULL, NULL,
+         "require, no warning"},
         {URL "ssl=require", "PGSSLMODE", "verify-full", "overrides a stricter default"},
         {URL "ssl=true&sslmode=require", "PGSSLMODE", "verify-full", "no warning"},
     };
