@@ -5,7 +5,9 @@ import itertools
 import os
 import random
 import re
+import statistics
 import subprocess
+import time
 
 import pytest
 import yaml
@@ -253,6 +255,7 @@ def test_a_power_failure_during_a_long_write_does_not_stop_the_start(on_disk, di
         agent.stop()
 
 
+@pytest.mark.timed
 def test_all_threads_share_the_commits_of_a_slow_disk(on_disk, disk):
     """Otherwise, the threads take turns, and each request waits for twice as many commits."""
     agent = on_disk()
@@ -260,12 +263,21 @@ def test_all_threads_share_the_commits_of_a_slow_disk(on_disk, disk):
     for election in elections:
         assert campaign(agent, election, "a", TERM)[0] == 200
     disk.delay.write_text("250")
-    before = disk.syncs()
+
+    def count_syncs(election):
+        rng = random.Random(election)
+        for value in range(6):
+            time.sleep(rng.random() / 2)  # Each thread then receives requests during each commit.
+            before = disk.syncs()
+            assert write(agent, election, str(value))[0] == 200
+            yield disk.syncs() - before
+
     with concurrent.futures.ThreadPoolExecutor(len(elections)) as pool:
-        list(pool.map(lambda election: [write(agent, election, str(value)) for value in range(6)], elections))
-    print("SYNCS", disk.syncs() - before)
+        counts = sum(pool.map(list, map(count_syncs, elections)), [])
+    assert statistics.mean(counts) < 2.9  # about 2.2, or 3.5 if they take turns
 
 
+@pytest.mark.timed
 def test_checkpoints_set_lengthens_its_term_on_a_slow_disk(on_disk, disk):
     agent = on_disk()
     disk.delay.write_text("550")
