@@ -79,6 +79,7 @@ static void add_body(struct buf *json, const struct election_request *request,
         add_token(json, "withdraw", op == OP_RESIGN ? fields->campaign_id : 0);
         add_text(json, "from", request->from);
         add_text(json, "value", request->checkpoint);
+        add_token(json, "sequence", request->sequence);
         add_number(json, "retries", fields->retries);
         add_number(json, "retry_interval", fields->retry_interval_ms);
         add_number(json, "drain", fields->drain_ms);

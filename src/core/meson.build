@@ -16,6 +16,7 @@ core_lib = static_library(
     'shards/plan.c',
     'shards/vacancy.c',
     'window.c',
+    'write_order.c',
   ),
   include_directories: src_inc,
   dependencies: [base_dep],

@@ -364,6 +364,7 @@ static void take_answer(struct election_request *request)
         .reason = arena_str(&bench->arena, request->reason),
         .elected = request->elected,
         .renewed = request->renewed,
+        .is_overtaken = request->is_overtaken,
         .blocked = request->blocked,
         .blocked_until = request->blocked_until,
         .lease = request->lease,

@@ -69,6 +69,7 @@ struct answer {
     struct str reason;
     bool elected;
     bool renewed;
+    bool is_overtaken;
     enum election_block blocked;
     struct mono blocked_until;
     struct election_lease lease;

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "bench.h"
 #include "core/checkpoint_page.h"
+#include "core/write_order.h"
 
 #define TERM_MS  10000
 #define CACHE_MS 1001 /* a shared store may report old metadata and options for this long */
@@ -114,6 +115,64 @@ static struct answer delete_checkpoint(struct bench *b, const char *leader, uint
     struct election_request request = bench_question(b, OP_DELETE_CHECKPOINT, "e", leader);
     request.token = token;
     return bench_ask(b, request);
+}
+
+/* Writes `text` as "A", and expects `stored` afterward. "" stands for no checkpoint. */
+static void write_in_order(struct bench *b, uint64_t sequence, const char *text, const char *stored)
+{
+    struct election_request request = bench_question(b, OP_SET_CHECKPOINT, "e", "A");
+    request.sequence = sequence;
+    request.checkpoint = str_of(text);
+    struct answer answer = bench_ask(b, request);
+    assert_int_equal(answer.err, EA_OK);
+    expect_str(get_checkpoint(b).info.checkpoint, stored);
+    assert_int_equal(answer.is_overtaken, strcmp(text, stored) != 0);
+}
+
+static void a_late_write_does_not_replace_a_later_one(void **state)
+{
+    struct bench *b = *state;
+    assert_true(bench_campaign(b, "e", "A", TERM_MS).elected);
+    write_in_order(b, 20, "second", "second");
+    write_in_order(b, 19, "first", "second");
+    write_in_order(b, 20, "second", "second");
+    assert_true(bench_campaign(b, "e", "A", 2 * TERM_MS).renewed);
+    write_in_order(b, 19, "first", "second");
+    restart(b);
+    write_in_order(b, 19, "first", "second");
+    write_in_order(b, WRITE_SEQUENCE_LIMIT - 1, "last", "last");
+    write_in_order(b, WRITE_SEQUENCE_LIMIT - 2, "third", "last");
+}
+
+static void a_late_write_does_not_undo_a_deletion(void **state)
+{
+    struct bench *b = *state;
+    uint64_t token = bench_campaign(b, "e", "A", TERM_MS).lease.token;
+    write_in_order(b, 20, "second", "second");
+    assert_int_equal(delete_checkpoint(b, "A", token).err, EA_OK);
+    restart(b);
+    write_in_order(b, 19, "first", "");
+    write_in_order(b, 20, "second", "");
+    write_in_order(b, 21, "third", "third");
+    write_in_order(b, 20, "second", "third");
+}
+
+static void only_a_lower_number_under_the_same_lease_is_overtaken(void **state)
+{
+    struct bench *b = *state;
+    uint64_t token = bench_campaign(b, "e", "A", TERM_MS).lease.token;
+    write_in_order(b, 20, "first", "first");
+    write_in_order(b, 20, "the same number", "the same number");
+    write_in_order(b, 0, "no number", "no number");
+    write_in_order(b, 0, "no number again", "no number again");
+    write_in_order(b, 21, "the next number", "the next number");
+    assert_int_equal(bench_resign(b, "e", "A", token).err, EA_OK);
+    assert_true(bench_campaign(b, "e", "A", TERM_MS).elected);
+    restart(b);
+    write_in_order(b, 5, "after a campaign", "after a campaign");
+    write_in_order(b, 4, "late", "after a campaign");
+    assert_int_equal(with_metadata(b, OP_HANDOVER, "A", "").err, EA_OK);
+    write_in_order(b, 1, "after a handover", "after a handover");
 }
 
 /* Reads all pages. Returns "KIND/ELECTION=VALUE" for each row with data, followed by "+" if it has options. */
@@ -348,6 +407,9 @@ struct suite suite_attachments(void)
         BENCH_TEST(a_renewal_replaces_metadata_only_if_it_has_some),
         BENCH_TEST(metadata_ends_with_its_lease),
         BENCH_TEST(only_the_leader_writes_a_checkpoint),
+        BENCH_TEST(a_late_write_does_not_replace_a_later_one),
+        BENCH_TEST(a_late_write_does_not_undo_a_deletion),
+        BENCH_TEST(only_a_lower_number_under_the_same_lease_is_overtaken),
         BENCH_TEST(a_checkpoint_outlives_its_lease),
         BENCH_TEST(beside_a_leader_a_deletion_needs_its_lease),
         BENCH_TEST(the_checkpoint_of_a_vacant_election_can_be_deleted),

@@ -97,6 +97,12 @@ class Recorder:
         assert self.agent.json("DELETE", path, self.leases["mail"])[0] == 200
         self.expect(path, "code")
 
+    def ordered_checkpoint(self):
+        path = "/elections/default/index/checkpoint"
+        for sequence, value in (1800000000000002, "later"), (1800000000000001, "overtaken"):
+            assert self.agent.json("PUT", path, {**self.leases["index"], "value": value, "sequence": sequence})[0] == 200
+        self.expect(path, "value")
+
     def kept_options(self):
         self.expect("/checkpoints?prefix=vacant&complete=true", "checkpoints")
 
@@ -193,9 +199,9 @@ class Recorder:
         assert self.clock.call(self.agent.json, "PUT", "/status", {"state": "standby"})[0] == 200
 
 
-FEATURES = ("lease renewal options operator_options kept_options metadata checkpoint deleted_checkpoint periodic_job scheduled_job "
-            "zoned_job failed_job paused_job library_job requested_job shard_group handover step_down disputed_lease paused_lease "
-            "store_id standby").split()
+FEATURES = ("lease renewal options operator_options kept_options metadata checkpoint deleted_checkpoint ordered_checkpoint "
+            "periodic_job scheduled_job zoned_job failed_job paused_job library_job requested_job shard_group handover step_down "
+            "disputed_lease paused_lease store_id standby").split()
 
 
 @pytest.fixture(autouse=True)

@@ -45,6 +45,8 @@ struct tenure {
     uint64_t renewals; /* campaigns and extensions of the leader since it was elected */
     struct mono seen;
     int32_t priority;
+    uint64_t sequence;   /* of the last checkpoint write that had one */
+    bool is_overwritten; /* a write without a sequence number has followed it */
 };
 
 struct election {
@@ -548,6 +550,15 @@ static enum err set_checkpoint(struct question *q)
     if (!leads(q, q->request->candidate) || (token != 0 && token != q->election->lease.token)) {
         return show_tenure(q, is_led(q) ? EA_HELD : EA_NOT_FOUND);
     }
+    struct tenure *lease = &q->election->lease;
+    uint64_t sequence = q->request->sequence;
+    q->request->is_overtaken = sequence != 0 && (sequence < lease->sequence ||
+                                                 (sequence == lease->sequence && lease->is_overwritten));
+    if (q->request->is_overtaken) {
+        return EA_OK; /* C1 */
+    }
+    lease->is_overwritten = sequence == 0;
+    lease->sequence = sequence != 0 ? sequence : lease->sequence;
     return checkpoints_set(&q->model->checkpoints, q->request);
 }
 

@@ -2,6 +2,8 @@
  * The methods that read and write an election's options and its checkpoint. The options and the checkpoint
  * are kept when the leader changes.
  */
+#include <inttypes.h>
+
 #include "api/codec/pb.h"
 #include "api/observe/change_log.h"
 #include "api/service/control.h"
@@ -9,6 +11,7 @@
 #include "api/service/handlers.h"
 #include "api/service/keeper.h"
 #include "base/hlc.h"
+#include "core/write_order.h"
 
 static struct str failure_text(const struct election_request *request)
 {
@@ -34,7 +37,7 @@ static void on_done(struct election_request *request)
     if (request->op != OP_SET_OPTIONS && log != NULL) {
         change_log_checkpoint(log, request);
     }
-    if (request->op == OP_SET_CHECKPOINT && request->err == EA_OK) {
+    if (request->op == OP_SET_CHECKPOINT && request->err == EA_OK && !request->is_overtaken) {
         keeper_note_checkpoint(call->worker, request);
     }
     if (request->err != EA_OK) {
@@ -89,6 +92,9 @@ static enum err check_checkpoint(const struct election_request *request, struct 
         return error_set(error, EA_INVALID, "value: must be at most %d bytes, got %zu", CHECKPOINT_BYTES_MAX,
                          request->checkpoint.n);
     }
+    if (request->sequence >= WRITE_SEQUENCE_LIMIT) {
+        return error_set(error, EA_INVALID, "sequence: must be below 2^52, got %" PRIu64, request->sequence);
+    }
     return check_lease(request, error);
 }
 
@@ -127,6 +133,7 @@ void attributes_set_checkpoint(struct api_call *call)
     request->candidate = str_of(in->leader);
     request->token = in->token;
     request->checkpoint = str_of(in->value);
+    request->sequence = in->sequence;
     submit(request);
 }
 

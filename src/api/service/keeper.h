@@ -28,8 +28,8 @@ bool keeper_note_request(struct api_worker *worker, struct election_request *req
 void keeper_note_result(struct api_worker *worker, const struct election_request *request, struct str file,
                         int64_t timeout_ms);
 /*
- * Reports a successful checkpoint write. A run is kept from the write of its start to that of its result. After the
- * result `timeout`, it is kept until the library closes the file.
+ * Reports a checkpoint write that has taken effect. A run is kept from the write of its start to that of its result.
+ * After the result `timeout`, it is kept until the library closes the file.
  */
 void keeper_note_checkpoint(struct api_worker *worker, const struct election_request *request);
 

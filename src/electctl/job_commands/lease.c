@@ -1,6 +1,7 @@
 #include "electctl/job_commands/lease.h"
 
 #include "core/names.h"
+#include "core/write_order.h"
 #include "electctl/interrupt.h"
 
 #define TERM_MS         10000
@@ -196,10 +197,12 @@ enum err jobs_lease_write(struct ctl_job *job)
 {
     char text[JOB_RECORD_BYTES];
     job_record_format(&job->record, text);
+    uint64_t sequence = write_order_next_sequence(clock_wall(&clock_system));
     enum err err = jobs_submit(job, (struct election_request){.op = OP_SET_CHECKPOINT,
                                                               .candidate = str_of(job->candidate),
                                                               .token = job->token,
-                                                              .checkpoint = str_of(text)});
+                                                              .checkpoint = str_of(text),
+                                                              .sequence = sequence});
     return err == EA_HELD || err == EA_NOT_FOUND
                ? jobs_fail(job, EA_HELD, "the lease ended before the write; retry")
                : err;

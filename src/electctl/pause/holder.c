@@ -3,6 +3,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "core/election_map.h"
+#include "core/write_order.h"
 
 #define REQUEST_MS  3000
 #define ANNOUNCE_MS 750
@@ -138,6 +139,9 @@ static void send_request(struct pause_entry *entry)
     request->start = loop_refresh(holder->loop);
     request->deadline = mono_add_ms(request->start, fields.drain_ms > 0 ? fields.drain_ms + DRAIN_SLACK_MS
                                                                         : fields.wait_ms + REQUEST_MS);
+    if (request->op == OP_SET_CHECKPOINT) {
+        request->sequence = write_order_next_sequence(loop_wall(holder->loop));
+    }
     if (holder->settings->is_direct) {
         arena_reset(&entry->arena);
         request->arena = &entry->arena;

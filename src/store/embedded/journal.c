@@ -66,6 +66,7 @@ static enum attachment_type type_of(struct str field)
 {
     return str_eq(field, STR("metadata"))     ? ATTACHMENT_METADATA
            : str_eq(field, STR("checkpoint")) ? ATTACHMENT_CHECKPOINT
+           : str_eq(field, STR("position"))   ? ATTACHMENT_POSITION
                                               : JOURNAL_OPTIONS;
 }
 
@@ -76,7 +77,9 @@ static bool is_literal(unsigned char byte)
 
 static void write_attachment(const struct journal_entry *entry, struct buf *out)
 {
-    buf_add_str(out, entry->type == ATTACHMENT_METADATA ? STR("metadata\t") : STR("checkpoint\t"));
+    buf_add_str(out, entry->type == ATTACHMENT_METADATA   ? STR("metadata\t")
+                     : entry->type == ATTACHMENT_POSITION ? STR("position\t")
+                                                          : STR("checkpoint\t"));
     /* Releases up to 1.1 delete a checkpoint 35 days after its stamp, as they would after a rollback. */
     buf_add_u64(out, entry->type == ATTACHMENT_CHECKPOINT ? INT64_MAX : entry->stamp);
     buf_add_str(out, STR(" "));

@@ -10,10 +10,10 @@
  *
  * OPTIONS is the output of election_options_format(), or empty if they were deleted. LOCKED is the end of the
  * lock delay in microseconds since 1970, or 0. An extra leading 0, which older agents ignore, marks an
- * operator's options. LEADER is the last leader. Names cannot contain tabs or newlines. Metadata and
- * checkpoints have lines of their own:
+ * operator's options. LEADER is the last leader. Names cannot contain tabs or newlines. Attachments have
+ * lines of their own:
  *
- *   CHECKSUM KIND/ELECTION \t metadata|checkpoint \t STAMP TEXT \n
+ *   CHECKSUM KIND/ELECTION \t metadata|checkpoint|position \t STAMP TEXT \n
  *
  * STAMP is as in struct stored_attachment. TEXT is percent-encoded, and empty if it was deleted.
  *

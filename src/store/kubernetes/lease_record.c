@@ -51,6 +51,17 @@ static struct str read_metadata(const struct kube_lease *lease)
     return valid ? annotation : STR("");
 }
 
+/* An earlier release keeps the annotation when it grants a new lease, so the token must match. */
+static uint64_t read_position(const struct kube_lease *lease)
+{
+    struct str annotation = kube_lease_annotation(lease, LEASE_POSITION_ANNOTATION);
+    struct str token;
+    uint64_t position;
+    bool valid =
+        str_split(&annotation, ' ', &token) && is_token_of(lease, token) && str_to_u64(annotation, &position);
+    return valid ? position : 0;
+}
+
 void lease_to_record(const struct kube_lease *lease, struct cas_record *out)
 {
     struct error ignored;
@@ -64,6 +75,7 @@ void lease_to_record(const struct kube_lease *lease, struct cas_record *out)
         .last = read_last(lease),
         .metadata = read_metadata(lease),
         .checkpoint = checkpoint.n <= CHECKPOINT_BYTES_MAX ? checkpoint : STR(""),
+        .position = read_position(lease),
         .extra = json_pack("{s:O*, s:O*}", "meta", lease->meta, "rest", lease->rest),
     };
     memcpy(out->version, lease->version, sizeof out->version);
@@ -109,6 +121,10 @@ static void write_annotations(const struct cas_record *record, struct kube_lease
     annotate(lease, LEASE_METADATA_ANNOTATION, &text);
     buf_add_str(&text, record->checkpoint);
     annotate(lease, LEASE_CHECKPOINT_ANNOTATION, &text);
+    if (record->position != 0) {
+        buf_format(&text, "%" PRId64 " %" PRIu64, record->token, record->position);
+    }
+    annotate(lease, LEASE_POSITION_ANNOTATION, &text);
     buf_fini(&text);
 }
 

@@ -18,7 +18,9 @@
 /* The annotation with the leader's fencing token and metadata, such as "217003041 TEXT". */
 #define LEASE_METADATA_ANNOTATION   "election-agent/metadata"
 #define LEASE_CHECKPOINT_ANNOTATION "election-agent/checkpoint"
-#define LEASE_TOKEN_MAX             INT32_MAX /* The token is stored in leaseTransitions, an int32. */
+/* The annotation with the fencing token and the position of its checkpoint writes (core/write_order.h). */
+#define LEASE_POSITION_ANNOTATION "election-agent/position"
+#define LEASE_TOKEN_MAX           INT32_MAX /* The token is stored in leaseTransitions, an int32. */
 
 extern const struct cas_format lease_format;
 

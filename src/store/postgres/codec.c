@@ -139,6 +139,9 @@ static void add_body(const struct cas_record *r, struct buf *out)
     if (r->checkpoint.n > 0) {
         add_string(out, ",\"checkpoint\":", r->checkpoint);
     }
+    if (r->position != 0) {
+        buf_format(out, ",\"position\":%" PRIu64, r->position);
+    }
     if (r->stepped_down.n > 0) {
         add_string(out, ",\"stepped_down\":", r->stepped_down);
     }
@@ -224,6 +227,7 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
     r->changes = get_number(json_object_get(doc, "changes"), INT64_MAX / 2, &ok);
     r->nonce = (uint32_t)json_integer_value(json_object_get(doc, "nonce"));
     r->renews = (uint32_t)json_integer_value(json_object_get(doc, "renews"));
+    r->position = (uint64_t)json_integer_value(json_object_get(doc, "position"));
     r->settled = json_is_true(json_object_get(doc, "settled"));
     r->keeps_options = json_is_true(json_object_get(doc, "keeps_options"));
     r->metadata = get_optional_text(json_object_get(doc, "metadata"), METADATA_BYTES_MAX, &ok);

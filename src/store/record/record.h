@@ -86,6 +86,7 @@ struct cas_record {
     bool keeps_options; /* OP_SET_OPTIONS has set them, so the record is not deleted */
     struct str metadata;
     struct str checkpoint;
+    uint64_t position; /* of the checkpoint writes under the current lease (core/write_order.h) */
     uint32_t nonce; /* A random number that identifies the write, or 0 if the back end does not store one. */
     /*
      * If not 0, the record equals the one that was written with this nonce, except for `renewed` and `nonce`

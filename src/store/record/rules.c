@@ -6,6 +6,7 @@
 
 #include "core/lease.h"
 #include "core/peer_message.h"
+#include "core/write_order.h"
 #include "store/record/holdoff.h"
 
 #define US_PER_MS 1000
@@ -296,7 +297,13 @@ static bool decide_set_checkpoint(const struct cas_decision *d)
         return finish_with_lease(d, d->has_leader ? EA_HELD : EA_NOT_FOUND);
     }
     plan_unchanged_lease(d, PLAN_SET, d->view->options);
+    uint64_t position = d->view->record.token == d->plan->token ? d->view->record.position : 0;
+    d->plan->is_overtaken = write_order_is_overtaken(position, d->request->sequence);
+    if (d->plan->is_overtaken) {
+        return false; /* The view can be stale, so a write must confirm the lease and the later value. */
+    }
     d->plan->sets_checkpoint = true;
+    d->plan->position = write_order_advance(position, d->request->sequence);
     d->plan->checkpoint = d->request->checkpoint;
     d->plan->shows_use = d->request->checkpoint.n > 0; /* an operator deletes, and a leader writes */
     return false;
@@ -360,7 +367,8 @@ bool rules_allow_retry(const struct unknown_write *write, const struct cas_recor
     if (write->kind == PLAN_END) {
         return plan != NULL && plan->token == write->token;
     }
-    return request->op != OP_SET_CHECKPOINT || (plan != NULL && str_eq(record->checkpoint, plan->checkpoint));
+    return request->op != OP_SET_CHECKPOINT ||
+           (plan != NULL && (plan->is_overtaken || str_eq(record->checkpoint, plan->checkpoint)));
 }
 
 /* --- applying a plan --- */
@@ -464,8 +472,10 @@ void plan_build_record(const struct cas_plan *plan, const struct cas_view *view,
     if (plan->metadata.n > 0 || plan->kind == PLAN_GRANT || plan->holder[0] == '\0') {
         next.metadata = plan->metadata;
     }
+    next.position = changed ? 0 : old->position;
     if (plan->sets_checkpoint) {
         next.checkpoint = plan->checkpoint;
+        next.position = plan->position;
     }
     if (changed && next.last != ACTION_COUNT) {
         add_change(&next, (struct cas_change){next.last, plan->token, str_of(plan->holder), plan->renewed});
@@ -502,6 +512,7 @@ void plan_fill_result(const struct cas_plan *plan, struct election_request *requ
     request->reason = str_from(NULL, 0);
     request->elected = request->op == OP_CAMPAIGN;
     request->renewed = plan->kind == PLAN_RENEW;
+    request->is_overtaken = plan->is_overtaken;
     request->lease = (struct election_lease){.token = 0};
     request->info.options = plan->options;
     if (confirms_lease(plan)) {

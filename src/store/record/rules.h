@@ -40,6 +40,8 @@ struct cas_plan {
     bool sets_options;               /* for OP_SET_OPTIONS */
     struct str metadata;             /* borrowed from the request; empty keeps the stored value */
     bool sets_checkpoint;
+    bool is_overtaken;             /* the write keeps the checkpoint of a later request */
+    uint64_t position;             /* if `sets_checkpoint` */
     struct str checkpoint;         /* borrowed from the request; empty removes it */
     struct lease_version replaced; /* for PLAN_RENEW, identifies the previous grant or renewal */
     /*

@@ -65,6 +65,7 @@ store_redis_lib = static_library(
     'events/pubsub.c',
     'metadata/candidates.c',
     'metadata/checkpoint_read.c',
+    'metadata/checkpoint_write.c',
     'metadata/history.c',
     'metadata/info.c',
     'metadata/leader.c',

@@ -428,6 +428,7 @@ static void finish(struct redis_request *self)
     request->reason = result->reason;
     request->elected = result->elected;
     request->renewed = result->renewed;
+    request->is_overtaken = result->is_overtaken;
     request->blocked = result->blocked;
     request->blocked_until = result->blocked_until;
     request->lease = result->lease;

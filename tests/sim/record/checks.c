@@ -284,6 +284,21 @@ static void check_lease(const struct commit *c)
           "L4", "the stored lease is longer than any requested term");
 }
 
+/* Returns whether the commit must store the checkpoint of its request. */
+static bool check_write_order(const struct commit *c)
+{
+    bool is_same_lease = c->before.token == c->after.token && strcmp(c->before.holder, c->after.holder) == 0;
+    uint64_t position = is_same_lease ? c->before.position : 0;
+    uint64_t sequence = is_op(c, OP_SET_CHECKPOINT) ? c->cause->request.sequence : 0;
+    bool takes_effect = is_op(c, OP_SET_CHECKPOINT) && (sequence == 0 || 2 * sequence >= position);
+    if (takes_effect) {
+        position = sequence != 0 ? 2 * sequence : position | (position != 0);
+    }
+    check(c->inherited || c->inserts_again || c->after.position == position, is_same_lease ? "C1" : "C2",
+          "the position does not follow from the writes of the lease");
+    return takes_effect;
+}
+
 static void check_attachments(const struct commit *c)
 {
     if (is_op(c, OP_SET_CHECKPOINT)) {
@@ -291,7 +306,8 @@ static void check_attachments(const struct commit *c)
               "a checkpoint was written without the lease");
         world.counters->checkpoints++;
     }
-    struct str checkpoint = is_op(c, OP_SET_CHECKPOINT) ? c->cause->request.checkpoint : c->before.checkpoint;
+    bool takes_effect = check_write_order(c);
+    struct str checkpoint = takes_effect ? c->cause->request.checkpoint : c->before.checkpoint;
     check(c->inherited || str_eq(c->after.checkpoint, checkpoint), "E8",
           "the checkpoint is not the last one written");
     const struct election_options *options =

@@ -11,6 +11,7 @@ foreach path : [
   'test_request',
   'test_shards',
   'test_window',
+  'test_write_order',
 ]
   name = path.replace('test_', '').replace('/', '_')
   test(

@@ -48,6 +48,9 @@ struct table_extras {
     /* OP_SET_OPTIONS has set them, so the election is never evicted. Changes only outside the vacant list. */
     bool keeps_options;
     struct buf metadata; /* the current leader's metadata */
+    /* The current lease's position (core/write_order.h), and the one to which an undone write returns. */
+    uint64_t position;
+    uint64_t previous_position;
     /* The end of the lock delay. Until then, only the last leader can be elected. */
     struct mono locked_until;
 };
@@ -162,7 +165,11 @@ void lease_table_list(const struct lease_table *table, struct mono now, struct e
 /* Replaces the metadata of an entry that is not on the vacant list. An empty text deletes it. */
 void attachments_set_metadata(struct lease_table *table, struct table_entry *lease, struct str text);
 
-enum err attachments_set_checkpoint(struct lease_table *table, struct election_request *request);
+/* Sets the position of the checkpoint writes under the entry's lease. Each lease starts and ends with 0. */
+void attachments_set_position(struct lease_table *table, struct table_entry *lease, uint64_t position);
+
+enum err attachments_set_checkpoint(struct lease_table *table, struct table_entry *lease,
+                                    struct election_request *request);
 
 /* --- index.c --- */
 

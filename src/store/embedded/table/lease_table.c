@@ -188,6 +188,7 @@ static void end_lease(struct lease_table *table, struct table_entry *lease, stru
     election_history_add_event(&extras_get(lease)->history, &event);
     lease->extras->locked_until = (struct mono){0};
     attachments_set_metadata(table, lease, STR(""));
+    attachments_set_position(table, lease, 0);
     record_former_leader(lease, now);
     index_deactivate(table, lease);
     report_event(table, lease, action, at, (struct str){NULL, 0});
@@ -281,6 +282,7 @@ static struct table_entry *begin_lease(struct table_decision *d, uint64_t token,
     d->outcome->changed = true;
     report_put(table, lease);
     attachments_set_metadata(table, lease, request->metadata);
+    attachments_set_position(table, lease, 0);
     return lease;
 }
 
@@ -613,7 +615,7 @@ static void decide_set_options(struct table_decision *d)
 static void decide_set_checkpoint(struct table_decision *d)
 {
     if (require_leader(d) && require_writable(d)) {
-        d->request->err = attachments_set_checkpoint(d->table, d->request);
+        d->request->err = attachments_set_checkpoint(d->table, d->lease, d->request);
         d->outcome->changed = d->request->err == EA_OK;
     }
     /*

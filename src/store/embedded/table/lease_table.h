@@ -45,12 +45,15 @@ struct stored_election_options {
     bool is_kept;             /* OP_SET_OPTIONS has set them. */
 };
 
-/* Leader metadata or a checkpoint. Both are texts that are stored with an election and survive a restart. */
+/*
+ * Leader metadata, a checkpoint, or the position of a lease's checkpoint writes (core/write_order.h) in decimal. Each
+ * is a text that is stored with an election and survives a restart.
+ */
 struct stored_attachment {
-    enum attachment_type { ATTACHMENT_METADATA = 1, ATTACHMENT_CHECKPOINT } type;
+    enum attachment_type { ATTACHMENT_METADATA = 1, ATTACHMENT_CHECKPOINT, ATTACHMENT_POSITION } type;
     struct str kind;
     struct str election;
-    uint64_t stamp;  /* For metadata, the fencing token of its lease. */
+    uint64_t stamp;  /* For metadata and a position, the fencing token of the lease. */
     struct str text; /* Empty if the attachment was deleted. */
 };
 

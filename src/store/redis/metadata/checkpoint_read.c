@@ -9,6 +9,7 @@ static bool parse(struct str value, struct stored_checkpoint *out)
     out->text = value;
     bool has_version = str_split(&out->text, ' ', &token) && str_to_u64(token, &out->token) &&
                        str_split(&out->text, ' ', &sequence) && str_to_u64(sequence, &out->sequence);
+    out->has_position = has_version && sequence.n > 1 && sequence.p[0] == '0';
     if (str_eq(out->text, STR(CHECKPOINT_REMOVED))) {
         out->text = STR("");
     }
@@ -28,6 +29,7 @@ void checkpoint_read_add(struct checkpoint_read *read, struct str value, struct 
     } else if (found.token == newest->token && found.sequence == newest->sequence &&
                str_eq(found.text, newest->text)) {
         read->n_copies++;
+        read->newest.has_position |= found.has_position; /* An earlier release's repair drops the mark. */
     }
 }
 

@@ -21,6 +21,8 @@ struct stored_checkpoint {
     uint64_t token;
     uint64_t sequence;
     struct str text;
+    /* `sequence` is a position (core/write_order.h). It is stored with a leading 0, which earlier releases ignore. */
+    bool has_position;
 };
 
 struct checkpoint_read {

@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "store/redis/metadata/checkpoint_read.h"
+#include "store/redis/metadata/checkpoint_write.h"
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/worker/broadcast.h"
 
@@ -22,8 +23,8 @@
 #define READ_LINGER_MS 250
 
 /*
- * The maximum amount by which a write changes the version number of a checkpoint or of the options. The step
- * is random, so that concurrent writes are unlikely to choose the same number.
+ * The maximum amount by which a write changes the version number of the options. The step is random, so
+ * that concurrent writes are unlikely to choose the same number.
  */
 #define VERSION_STEP_MAX 100000
 
@@ -35,6 +36,7 @@ struct register_operation {
     struct str key;
     struct str leader;
     struct checkpoint_read checkpoint;
+    bool is_overtaken;
     struct stored_options options;
     struct stored_options listed_options; /* the operator's, for a row of a complete list */
 };
@@ -84,6 +86,7 @@ static void finish(void *user, const char *failure)
     bool missing = request->op == OP_GET_CHECKPOINT && op->checkpoint.newest.text.n == 0;
     election_request_clear(request, missing ? EA_NOT_FOUND : EA_OK, STR(""));
     request->info.checkpoint = op->checkpoint.newest.text;
+    request->is_overtaken = op->is_overtaken;
     if (request->op == OP_GET_CHECKPOINT) {
         /* Return these too, because catalog/list.c shows them next to each checkpoint. */
         request->lease.leader = op->leader;
@@ -111,23 +114,25 @@ static void write_checkpoint(struct register_operation *op)
     char grant[REDIS_KEY_BYTES_MAX];
     struct str command[7] = {STR("EVAL"), redis_script_source(REDIS_SCRIPT_CHECKPOINT), STR("1"), op->key};
     size_t n = 4;
+    enum checkpoint_write_effect effect = CHECKPOINT_WRITE_REPEATS;
     if (request->op == OP_SET_CHECKPOINT) {
-        /*
-         * Nodes reject a checkpoint whose token is lower than the stored checkpoint's, so write the higher of
-         * the two tokens. The stored token can exceed the lease's in a rare case: a host with a wrong clock
-         * issued it, and the fence key, which keeps tokens increasing, has since expired.
-         */
-        uint64_t token =
-            op->lease.lease.token > checkpoint->token ? op->lease.lease.token : checkpoint->token;
-        *checkpoint =
-            (struct stored_checkpoint){token, checkpoint->sequence + random_step(op), request->checkpoint};
+        struct loop *loop = op->group->worker->loop;
+        const struct checkpoint_write write = {.token = op->lease.lease.token,
+                                               .sequence = request->sequence,
+                                               .text = request->checkpoint,
+                                               .now = loop_wall(loop),
+                                               .random = rng_next(loop_rng(loop))};
+        effect = checkpoint_write_apply(&write, checkpoint);
+        op->is_overtaken = effect == CHECKPOINT_WRITE_IS_OVERTAKEN;
+    }
+    if (effect == CHECKPOINT_WRITE_IS_NEW) {
         command[2] = STR("2");
         command[n++] = key_of(op, REDIS_KEY_GRANT, grant);
     }
     struct str text = checkpoint->text.n > 0 ? checkpoint->text : STR(CHECKPOINT_REMOVED);
-    command[n++] = arena_format(request->arena, "%" PRIu64 " %" PRIu64 " %.*s", checkpoint->token,
-                                checkpoint->sequence, STR_ARG(text));
-    if (request->op == OP_SET_CHECKPOINT) {
+    command[n++] = arena_format(request->arena, "%" PRIu64 " %s%" PRIu64 " %.*s", checkpoint->token,
+                                checkpoint->has_position ? "0" : "", checkpoint->sequence, STR_ARG(text));
+    if (effect == CHECKPOINT_WRITE_IS_NEW) {
         command[n++] = arena_format(request->arena, "%" PRIu64, op->lease.lease.token);
     }
     write_register(op, (struct resp_argv){command, n});

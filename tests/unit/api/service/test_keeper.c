@@ -225,7 +225,7 @@ static void acquire(int timeout_ms)
     assert_int_equal(renew(timeout_ms)->status, 200);
 }
 
-static void write_record(const char *record)
+static void write_in_order(const char *record, int sequence)
 {
     char escaped[1024], *at = escaped;
     for (; *record != '\0'; *at++ = *record++) {
@@ -236,9 +236,15 @@ static void write_record(const char *record)
     *at = '\0';
     const struct fake_exchange *response =
         call(HTTP_METHOD_PUT, "/elections/default/e/checkpoint",
-             "{\"leader\":\"a\",\"token\":%" PRIu64 ",\"value\":\"%s\"}", rig.token, escaped);
+             "{\"leader\":\"a\",\"token\":%" PRIu64 ",\"value\":\"%s\",\"sequence\":%d}", rig.token, escaped,
+             sequence);
     assert_int_equal(response->status, rig.store == STORE_FAILS ? 412 : 200);
     rig.n_requests = 0;
+}
+
+static void write_record(const char *record)
+{
+    write_in_order(record, 0);
 }
 
 static void start_run(int timeout_ms)
@@ -413,6 +419,26 @@ static void a_run_is_kept_until_its_result_is_stored(void **state)
         pass_ms(2 * TERM_MS);
         assert_int_equal(has_first_lease(), rows[i].is_kept);
     }
+}
+
+static void an_overtaken_write_does_not_end_a_run(void **state)
+{
+    open_file();
+    acquire(0);
+    write_in_order(RUNNING, 2);
+    write_in_order(RECORD(ATTEMPT("failed", "00", "01")), 1);
+    pass_ms(2 * TERM_MS);
+    assert_true(has_first_lease());
+}
+
+static void an_overtaken_write_does_not_start_a_run(void **state)
+{
+    open_file();
+    acquire(0);
+    write_in_order(RECORD(ATTEMPT("failed", "10", "13")), 2);
+    write_in_order(RUNNING, 1);
+    pass_ms(2 * TERM_MS);
+    assert_false(has_first_lease());
 }
 
 static void a_reused_descriptor_does_not_keep_the_run(void **state)
@@ -616,6 +642,8 @@ int main(void)
         TEST(a_library_that_stalls_after_a_failed_renewal_keeps_its_lease),
         TEST(only_a_running_attempt_at_a_private_agent_is_kept),
         TEST(a_run_is_kept_until_its_result_is_stored),
+        TEST(an_overtaken_write_does_not_end_a_run),
+        TEST(an_overtaken_write_does_not_start_a_run),
         TEST(a_reused_descriptor_does_not_keep_the_run),
         TEST(the_timeout_ends_the_renewals),
         TEST(the_timeout_does_not_apply_once_the_function_has_returned),

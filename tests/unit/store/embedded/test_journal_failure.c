@@ -104,6 +104,28 @@ static void the_first_rejected_checkpoint_has_no_effect_either(void **state)
     rig_fini(&rig);
 }
 
+static enum err write_in_order(struct rig *rig, uint64_t sequence, const char *text)
+{
+    const struct election_request request = {.op = OP_SET_CHECKPOINT,
+                                             .election = STR("job"),
+                                             .candidate = STR("a"),
+                                             .checkpoint = str_of(text),
+                                             .sequence = sequence};
+    return rig_ask(rig, request)->err;
+}
+
+static void an_undone_write_overtakes_nothing(void **state)
+{
+    struct rig rig;
+    open_blocked(&rig);
+    assert_true(rig_op(&rig, OP_CAMPAIGN, "job", "a")->elected);
+    assert_int_equal(write_in_order(&rig, 2, "undone"), EA_UNAVAILABLE);
+    unblock_and_restart(&rig);
+    assert_int_equal(write_in_order(&rig, 1, "stored"), EA_OK);
+    assert_int_equal(submit(&rig, OP_GET_CHECKPOINT, "", 0), EA_OK);
+    rig_fini(&rig);
+}
+
 static void a_rejected_job_record_is_undone_only_if_it_starts_an_attempt(void **state)
 {
     static const struct {
@@ -156,6 +178,7 @@ int main(void)
         cmocka_unit_test(only_requests_that_need_the_journal_fail),
         cmocka_unit_test(acknowledged_changes_are_kept_and_rejected_ones_have_no_effect),
         cmocka_unit_test(the_first_rejected_checkpoint_has_no_effect_either),
+        cmocka_unit_test(an_undone_write_overtakes_nothing),
         cmocka_unit_test(a_rejected_job_record_is_undone_only_if_it_starts_an_attempt),
         cmocka_unit_test(unwritten_entries_are_limited),
     };

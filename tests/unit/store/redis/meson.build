@@ -6,6 +6,7 @@ foreach source : [
   'doctor/test_findings.c',
   'events/test_merge.c',
   'metadata/test_checkpoint_read.c',
+  'metadata/test_checkpoint_write.c',
   'metadata/test_history.c',
   'metadata/test_options_cache.c',
   'metadata/test_throttle.c',
