@@ -1,7 +1,7 @@
 """A lease reads and writes the checkpoint of its election."""
 import pytest
 
-from fault_proxy import forward, hang, replace
+from fault_proxy import hang, replace
 from harness.program import wait_for
 from scenario import ask, with_asyncio
 
@@ -16,8 +16,10 @@ def read(adapter):
 def test_a_successor_resumes_and_the_former_leader_cannot_write(rig):
     leader = rig.leader(rig.proxy, rig.proxy, mode="supervise", on_stop="wait", name="worker", exact_name=1)
     assert not read(leader)
-    rig.proxy.faults["PUT"] = [forward, replace(502, "")] * 100  # a rejection is not retried because another endpoint is down
     assert ask(leader, "write_checkpoint " + "x" * 1025, "error")["type"] == "config"
+    rejection = replace(400, '{"code":"INVALID","message":"value: rejected"}')
+    rig.proxy.faults["PUT"] = [rejection, replace(502, "")] * 100  # a rejection is not retried because another endpoint is down
+    assert ask(leader, "write_checkpoint x", "error")["type"] == "config"
     rig.proxy.faults.clear()
     ask(leader, "write_checkpoint offset=1", "written")
     ask(leader, "close 0", "on_stop")
@@ -28,6 +30,18 @@ def test_a_successor_resumes_and_the_former_leader_cannot_write(rig):
     assert read(successor) == "offset=é"
     assert ask(leader, "write_checkpoint stale", "error")["type"] == "lost"
     assert rig.agent.json("GET", CHECKPOINT)[1] == {"value": "offset=é"}
+
+
+@with_asyncio
+def test_a_write_that_arrives_late_does_not_replace_a_later_one(rig):
+    leader = rig.leader(rig.proxy, rig.proxy)
+    rig.proxy.faults["PUT"] = [replace(504, "")]
+    ask(leader, "write_checkpoint first", "written")
+    ask(leader, "write_checkpoint second", "written")
+    late, retry, _ = rig.proxy.sent("PUT")
+    assert late.body == retry.body
+    assert rig.agent.json("PUT", CHECKPOINT, late.body) == (200, {})
+    assert read(leader) == "second"
 
 
 @with_asyncio

@@ -1,4 +1,5 @@
-"""No library alters metadata or a checkpoint silently. Go and Java replace invalid text with a warning, and the others report an error."""
+"""No library alters metadata or a checkpoint silently. An invalid checkpoint is rejected. Go and Java replace invalid metadata
+with a warning, and the others report an error."""
 import pytest
 
 from harness import sdk
@@ -10,9 +11,9 @@ pytestmark = pytest.mark.thorough
 
 
 def write_title(rig, language, removed, endpoint):
-    """Returns the program's output once both writes have succeeded."""
+    """Returns the program's output once it has read its checkpoint."""
     program = rig.spawn(*sdk.program(language, HERE / "truncated" / SOURCES[language]), removed, ELECTION_ENDPOINTS=endpoint)
-    program.wait_for(lambda: "written" in program.log, "the checkpoints", 60)
+    program.wait_for(lambda: "exact:" in program.log, "the checkpoints", 60)
     return program.output
 
 
@@ -22,18 +23,17 @@ def write_title(rig, language, removed, endpoint):
     ("java", 0, "order \U0001F4E6", 0),
     ("java", 1, "order ?", 1),
 ], ids=["go-whole", "go-truncated", "java-whole", "java-truncated"])
-def test_text_that_is_truncated_inside_a_character_is_stored_with_one_warning(bare_rig, language, removed, stored, warnings):
-    """An error would keep a poller from ever passing the item with this title."""
+def test_a_checkpoint_that_is_truncated_inside_a_character_is_rejected(bare_rig, language, removed, stored, warnings):
     output = write_title(bare_rig, language, removed, bare_rig.agent.url)
-    assert bare_rig.lease()["metadata"] == stored
-    assert bare_rig.agent.json("GET", "/elections/default/job/checkpoint")[1] == {"value": f"2 {stored}"}
-    assert (output.count("metadata is not valid"), output.count("checkpoint is not valid")) == (warnings, warnings)
+    assert bare_rig.lease()["metadata"] == stored and output.count("metadata is not valid") == warnings
+    assert bare_rig.agent.json("GET", "/elections/default/job/checkpoint")[1] == {"value": "previous" if removed else stored}
+    assert output.count("rejected: ") == output.count("value: must be valid Unicode") == removed
 
 
 @pytest.mark.parametrize("language", SOURCES)
-def test_local_warns_about_invalid_text_without_reporting_a_replacement(bare_rig, language):
+def test_local_stores_invalid_text_exactly_with_a_warning(bare_rig, language):
     output = write_title(bare_rig, language, 1, "local://")
-    assert output.count("value works only with local://") == 2 and "is not valid" not in output
+    assert output.count("value works only with local://") == 2 and "is not valid" not in output and "exact: true" in output
 
 
 @pytest.mark.parametrize("language, command", [

@@ -1,14 +1,22 @@
 import { Client } from './client.js'
 import { isRejection, NotLeaderError, UnavailableError } from './errors.js'
 import type { CheckpointStore, Lease } from './lease.js'
-import { checkText } from './limits.js'
+import { checkText, requireCheckpoint } from './limits.js'
 import { Monitor } from './monitor.js'
 import type { Config } from './options.js'
-import type { Reply } from './reply.js'
 import { retryDelayMs, sleep, startStopwatch, TICK_MS } from './timing.js'
+import { WriteQueue } from './write-queue.js'
 
 const TIMEOUT_MS = 5000
 const ABANDONED = 'checkpoint call abandoned: no response, and the work must stop'
+const MAX_SEQUENCE_MICROS = 4e15 // leaves room below the agent's limit of 2^52
+
+let lastSequence = 0 // of this process, because a job can resume a lease with a new Lease
+
+/** Numbers a write, so that it cannot replace a later one (clients/DESIGN.md). */
+export function sequenceAfter(last: number, nowMicros: number): number {
+  return Math.max(last + 1, nowMicros < MAX_SEQUENCE_MICROS ? nowMicros : 0)
+}
 
 type Method = 'GET' | 'PUT'
 
@@ -31,17 +39,25 @@ export function checkpointOf(
   const untilGraceMs = () => lease.remaining() - config.graceMs
   let checksText = config.local // until the first warning
 
-  /** Waits out an outage until the lease's grace period begins. */
-  async function call(method: Method, body?: object): Promise<Reply | undefined> {
-    const client = new Client({ ...config, path }, 'lease', from)
-    const failures = new Monitor(config)
-    const elapsed = startStopwatch()
+  async function withLimit<T>(step: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const ended = new AbortController()
     limit?.(ended)
     try {
+      return await step(ended.signal)
+    } finally {
+      ended.abort()
+    }
+  }
+
+  /** Waits out an outage until the lease's grace period begins. */
+  async function call(method: Method, signal: AbortSignal, body?: object) {
+    const client = new Client({ ...config, path }, 'lease', from)
+    const failures = new Monitor(config)
+    const elapsed = startStopwatch()
+    try {
       for (let isRetry = false; ; isRetry = true) {
         try {
-          const reply = await tryEachEndpoint(client, method, ended.signal, body)
+          const reply = await tryEachEndpoint(client, method, signal, body)
           failures.recovered()
           return reply
         } catch (error) {
@@ -55,16 +71,21 @@ export function checkpointOf(
         }
       }
     } finally {
-      ended.abort()
       client.close()
     }
   }
 
+  const writes = new WriteQueue(async (write, signal) => {
+    return Boolean(await call('PUT', signal, { leader, token: lease.fencingToken, ...write }))
+  })
+
   return {
-    read: async () => (await call('GET'))?.value,
+    read: async () => (await withLimit((signal) => call('GET', signal)))?.value,
     async write(value) {
+      requireCheckpoint(value, config.local)
       checksText &&= checkText(config, 'checkpoint', value)
-      return Boolean(await call('PUT', { leader, token: lease.fencingToken, value }))
+      const sequence = (lastSequence = sequenceAfter(lastSequence, Date.now() * 1000))
+      return withLimit((signal) => writes.add({ value, sequence }, signal))
     },
   }
 }

@@ -123,10 +123,10 @@ export class Lease {
 
   /**
    * Stores 1 to 1024 bytes of text for later leaders. Also works while the work is stopping.
-   * Waits out an outage for as long as the lease survives it.
+   * Waits out an outage for as long as the lease survives it. Of concurrent calls, the last wins.
    *
    * @throws LeaseCanceledError if the lease has ended. `signal` is then aborted.
-   * @throws ConfigError if the value is empty or too long.
+   * @throws ConfigError if the value is empty or too long, or contains NUL or an unpaired surrogate.
    * @throws UnavailableError or AuthError if every endpoint fails. The value may have been stored.
    */
   readonly writeCheckpoint = async (value: string): Promise<void> => {

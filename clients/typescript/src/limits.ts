@@ -1,13 +1,16 @@
 // Warns on local:// about values that every agent rejects, whatever its settings. An error would
 // break programs that only ever run on local://.
+import { ConfigError } from './errors.js'
 import type { Config } from './options.js'
 
 const MAX_NAME_BYTES = 253
 const MAX_GROUP_BYTES = 230
+const MAX_CHECKPOINT_BYTES = 1024
 const SUFFIX_BYTES = 13
 const MAX_PRIORITY = 1_000_000
 const MAX_OPTION_MS = 3_600_000
 const MIN_TERM_MS = 100 // resolveOptions has a lower maximum than the agent
+const NOT_IN_TEXT = /[\0\p{Cs}]/u
 
 function warn(config: Config, error: string): void {
   config.log('warn', 'value works only with local://', { error })
@@ -46,7 +49,22 @@ export function warnAboutLimits(config: Config, election: string, sharded = fals
 
 /** Returns whether an agent would accept the characters. */
 export function checkText(config: Config, option: string, text: string): boolean {
-  const invalid = /[\0\p{Cs}]/u.test(text)
+  const invalid = NOT_IN_TEXT.test(text)
   if (invalid) warn(config, `${option}: must be valid Unicode without NUL`)
   return !invalid
+}
+
+/** Rejects what an agent would not store, so that it fails no other write that it is merged with. */
+export function requireCheckpoint(value: unknown, local: boolean): void {
+  if (typeof value !== 'string') {
+    throw new ConfigError(`value: must be a string, got ${typeof value}`)
+  }
+  const size = Buffer.byteLength(value)
+  if (size < 1 || size > MAX_CHECKPOINT_BYTES) {
+    throw new ConfigError(`value: must be between 1 and ${MAX_CHECKPOINT_BYTES} bytes, got ${size}`)
+  }
+  if (!local && NOT_IN_TEXT.test(value)) {
+    const advice = 'encode binary data, and do not truncate text inside a character'
+    throw new ConfigError(`value: must be valid Unicode without NUL; ${advice}`)
+  }
 }

@@ -1,8 +1,9 @@
+import electionagent.client.ConfigException;
 import electionagent.client.Election;
 
 /**
- * Leads with a title as its metadata, and stores the title in two checkpoints. The argument is the
- * number of UTF-16 code units to remove from the end of the title.
+ * Leads with a title as its metadata, and stores the title in its second checkpoint. The argument
+ * is the number of UTF-16 code units to remove from the end of the title.
  */
 final class Truncated {
   public static void main(String[] args) throws InterruptedException {
@@ -11,9 +12,13 @@ final class Truncated {
     Election election = Election.builder("job").metadata(title).build();
     election.supervise(
         lease -> {
-          lease.writeCheckpoint("1 " + title);
-          lease.writeCheckpoint("2 " + title);
-          System.out.println("written");
+          lease.writeCheckpoint("previous");
+          try {
+            lease.writeCheckpoint(title);
+          } catch (ConfigException e) {
+            System.out.println("rejected: " + e.getMessage());
+          }
+          System.out.println("exact: " + lease.readCheckpoint().orElseThrow().equals(title));
         });
     Thread.currentThread().join();
   }

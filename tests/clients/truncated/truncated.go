@@ -1,9 +1,10 @@
-// Leads with a title as its metadata, and stores the title in two checkpoints. The argument is the
-// number of bytes to remove from the end of the title.
+// Leads with a title as its metadata, and stores the title in its second checkpoint. The argument
+// is the number of bytes to remove from the end of the title.
 package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -26,9 +27,15 @@ func main() {
 	e, err := election.New("job", election.Options{Metadata: title})
 	check(err)
 	check(e.Run(context.Background(), func(ctx context.Context, lease *election.Lease) error {
-		check(lease.WriteCheckpoint(ctx, "1 "+title))
-		check(lease.WriteCheckpoint(ctx, "2 "+title))
-		fmt.Println("written")
+		check(lease.WriteCheckpoint(ctx, "previous"))
+		if err := lease.WriteCheckpoint(ctx, title); errors.Is(err, election.ErrConfig) {
+			fmt.Println("rejected:", err)
+		} else {
+			check(err)
+		}
+		stored, err := lease.ReadCheckpoint(ctx)
+		check(err)
+		fmt.Println("exact:", stored == title)
 		<-ctx.Done()
 		return nil
 	}))

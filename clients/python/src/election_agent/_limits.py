@@ -9,13 +9,16 @@ import logging
 import re
 
 from ._config import Config
+from ._errors import ConfigError
 
 _MAX_NAME_BYTES = 253
 _MAX_GROUP_BYTES = 230
+_MAX_CHECKPOINT_BYTES = 1024
 _SUFFIX_BYTES = 13
 _MAX_PRIORITY = 1_000_000
 _MAX_OPTION_MS = 3_600_000
 _MIN_TERM_MS, _MAX_TERM_MS = 100, 24 * 24 * 3_600_000  # the range of the agent's settings
+_NOT_IN_TEXT = re.compile(r"[\x00\ud800-\udfff]")
 
 
 def check_election(config: Config, kind: str, election: str) -> None:
@@ -40,9 +43,18 @@ def check_group(config: Config, group: str) -> None:
 
 def check_text(config: Config, option: str, text: str) -> bool:
     """Return whether an agent would accept the characters."""
-    if invalid := re.search(r"[\x00\ud800-\udfff]", text):
+    if invalid := _NOT_IN_TEXT.search(text):
         _warn(config, f"{option}: must be valid Unicode without NUL")
     return not invalid
+
+
+def require_checkpoint(value: str, local: bool) -> None:
+    """Reject what an agent would not store, so that it fails no write that it is merged with."""
+    if not 1 <= (size := _size(value)) <= _MAX_CHECKPOINT_BYTES:
+        raise ConfigError(f"value: must be between 1 and {_MAX_CHECKPOINT_BYTES} bytes, got {size}")
+    if not local and _NOT_IN_TEXT.search(value):
+        advice = "encode binary data, and do not truncate text inside a character"
+        raise ConfigError(f"value: must be valid Unicode without NUL; {advice}")
 
 
 def _name_limit(config: Config, suffixes: int) -> int:

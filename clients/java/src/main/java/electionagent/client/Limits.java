@@ -6,11 +6,12 @@ import java.util.regex.Pattern;
 
 /**
  * Warns on local:// about values that every agent rejects, whatever its settings. An exception
- * would break programs that only ever run on local://. With agents, warns about altered text.
+ * would break programs that only ever run on local://. With agents, warns about altered metadata.
  */
 record Limits(Config config) {
   private static final int MAX_NAME_BYTES = 253;
   private static final int MAX_GROUP_BYTES = 230;
+  private static final int MAX_CHECKPOINT_BYTES = 1024;
   private static final int SUFFIX_BYTES = 13;
   private static final long MAX_PRIORITY = 1_000_000;
   private static final long MAX_OPTION_MILLIS = 3_600_000;
@@ -51,14 +52,27 @@ record Limits(Config config) {
     return !invalid;
   }
 
-  /** Returns whether it has warned. The JDK replaces invalid text before an agent can reject it. */
-  boolean warnIfAltered(String option, String text) {
-    boolean altered = !config.local && !UTF_8.newEncoder().canEncode(text);
-    if (altered) {
+  /**
+   * Rejects what an agent would not store exactly. The JDK would replace an unpaired surrogate
+   * before an agent could reject it. local:// can store any characters.
+   */
+  static void requireCheckpoint(String value, boolean local) {
+    int size = value.getBytes(UTF_8).length;
+    Config.require(
+        size >= 1 && size <= MAX_CHECKPOINT_BYTES,
+        "value: must be between 1 and " + MAX_CHECKPOINT_BYTES + " bytes, got " + size);
+    Config.require(
+        local || !NOT_IN_TEXT.matcher(value).find(),
+        "value: must be valid Unicode without NUL; "
+            + "encode binary data, and do not truncate text inside a character");
+  }
+
+  /** The JDK replaces invalid text before an agent can reject it. */
+  private void warnIfAltered(String option, String text) {
+    if (!UTF_8.newEncoder().canEncode(text)) {
       String problem = " is not valid Unicode; storing \"?\" for each unpaired surrogate";
       config.log(System.Logger.Level.WARNING, option + problem);
     }
-    return altered;
   }
 
   private void checkName(String option, String name, int limit) {
