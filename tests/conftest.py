@@ -43,7 +43,7 @@ THREADS = {"test_library_options", "test_clock", "test_agent_leases", "test_agen
            "test_library_safety", "test_library_servers", "test_program", "test_redis", "test_redis_cluster", "test_redis_history", "test_sessions",
            "test_access", "test_checkpoints", "test_scheduler", "test_postgres", "test_postgres_clients"}
 # The sample has all tests of these files.
-SAMPLE = {"test_linearizability", "test_released_names", "test_shipped_proxies"}
+SAMPLE = {"test_checkpoint_chaos", "test_checkpoint_history", "test_linearizability", "test_released_names", "test_shipped_proxies"}
 
 HANGS_S = 300
 THOROUGH_HANGS_S = 600 if VARIANT == "release" else 1500

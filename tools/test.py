@@ -5,7 +5,7 @@
     tools/test.py --all              everything: also thorough tests, chaos, ASan+UBSan and TSan builds, and all linters
     tools/test.py --rest             --all without the longest chaos rounds, and the release build's C and quick tests that ASan repeats
     tools/test.py --sample           the part of --rest that CI runs for every change: all linters, the libraries, the quick C tests
-                                     under ASan, Porcupine, and compatibility with the previous release
+                                     under ASan, Porcupine, checkpoint chaos, and compatibility with the previous release
     tools/test.py --build-only       only the builds of the run that the other options select
     tools/test.py --frameworks       only tests/frameworks and `mvn test`, which no other run includes; `make test-frameworks` prepares them
     tools/test.py --only release     all tests of one build (release, asan, tsan), the suites in clients/ (libraries), or lint

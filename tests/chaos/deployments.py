@@ -1,9 +1,10 @@
-"""Agents on each store for linearizability.py, with a proxy on every link."""
+"""Agents on each store for linearizability.py and checkpoints.py, with a proxy on every link."""
 import contextlib
 import itertools
 import json
 import pathlib
 import random
+import signal
 import time
 import types
 from collections.abc import Iterator, Sequence
@@ -11,7 +12,7 @@ from collections.abc import Iterator, Sequence
 import apiserver
 import cluster
 from harness.agent import Agent, wait_for
-from harness.postgres import Postgres
+from harness.postgres import PgBouncer, Postgres
 from harness.redis import Server
 from nodes import Nodes, delete_data
 from run import Links
@@ -23,6 +24,7 @@ class Deployment:
 
     model = "linearizable"
     term_s = 30  # a history is shorter than one term, and should span a restart
+    store_url = ""  # for electctl, if it can use the store directly
 
     def __init__(self, directory: pathlib.Path, cleanup: contextlib.ExitStack) -> None:
         self.directory, self.cleanup = directory, cleanup
@@ -38,6 +40,14 @@ class Deployment:
 
     def restart_store(self, rng: random.Random, seconds: float) -> None:
         """Stops a server for that time."""
+        raise NotImplementedError
+
+    def crash_store(self, rng: random.Random, seconds: float) -> None:
+        """Like restart_store(), but never with a clean shutdown."""
+        self.restart_store(rng, seconds)
+
+    def server_pids(self, rng: random.Random) -> list[int]:
+        """Returns the processes of one server."""
         raise NotImplementedError
 
     def restart_agent(self, rng: random.Random, seconds: float) -> None:
@@ -75,6 +85,9 @@ class Embedded(Deployment):
     def restart_store(self, rng: random.Random, seconds: float) -> None:
         self.restart_agent(rng, seconds)
 
+    def server_pids(self, rng: random.Random) -> list[int]:
+        return [self.agents[0].pid]
+
     def urls(self) -> Iterator[str]:
         return (f"http://127.0.0.1:{port}" for port, in self.proxy.ports)
 
@@ -82,13 +95,34 @@ class Embedded(Deployment):
 class PostgreSQL(Deployment):
     def set_up(self) -> None:
         self.server = self.cleanup.enter_context(Postgres()).start()
-        for port, in self.add_proxies([self.server.port]):
-            self.add_agent(DRIVER=None, STORE=self.server.url().replace(f":{self.server.port}/", f":{port}/"))
+        entry = self.start_entry()
+        self.store_url = entry.url()
+        for port, in self.add_proxies([entry.port]):
+            self.add_agent(DRIVER=None, STORE=entry.url().replace(f":{entry.port}/", f":{port}/"))
+
+    def start_entry(self) -> Postgres | PgBouncer:
+        """Returns the server that clients connect to."""
+        return self.server
 
     def restart_store(self, rng: random.Random, seconds: float) -> None:
         self.server.shut_down()
         time.sleep(seconds)
         self.server.start()
+
+    def crash_store(self, rng: random.Random, seconds: float) -> None:
+        self.server.shut_down(signal.SIGQUIT)
+        time.sleep(seconds)
+        self.server.start()
+
+    def server_pids(self, rng: random.Random) -> list[int]:
+        sessions = self.server.sql("SELECT pid FROM pg_stat_activity WHERE pid <> pg_backend_pid()")
+        return [self.server.pid, *map(int, sessions.split())]
+
+
+class PooledPostgreSQL(PostgreSQL):
+    def start_entry(self) -> Postgres | PgBouncer:
+        pooler: PgBouncer = self.cleanup.enter_context(PgBouncer(self.server)).start()
+        return pooler
 
 
 class Kubernetes(Deployment):
@@ -109,6 +143,9 @@ class Kubernetes(Deployment):
         server.start()
         server.wait_for(lambda: self.cluster.ready() or time.sleep(0.2), "the API server to be ready", 60)
 
+    def server_pids(self, rng: random.Random) -> list[int]:
+        return [rng.choice([self.cluster.etcd, self.cluster.api]).pid]
+
 
 class Redis(Deployment):
     model = "redis"
@@ -119,6 +156,8 @@ class Redis(Deployment):
         self.start_servers([self.server])
 
     def start_servers(self, servers: list[Server]) -> None:
+        self.servers = servers
+        self.store_url = ",".join(server.url for server in servers)
         for server in servers:
             self.cleanup.callback(server.stop)
             server.start()
@@ -129,6 +168,9 @@ class Redis(Deployment):
         self.server.kill()
         time.sleep(seconds)
         self.server.start()
+
+    def server_pids(self, rng: random.Random) -> list[int]:
+        return [rng.choice(self.servers).process.pid]
 
 
 class RedisQuorum(Redis):
