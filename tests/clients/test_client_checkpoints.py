@@ -2,6 +2,7 @@
 import pytest
 
 from fault_proxy import hang, replace
+from harness import sdk
 from harness.program import wait_for
 from scenario import ask, with_asyncio
 
@@ -91,3 +92,25 @@ def test_checkpoints_fail_over_and_an_outage_is_not_an_empty_checkpoint(rig):
     ask(leader, "write_checkpoint second", "written")
     assert read(leader) == "second"
     rig.keeps_leading(leader)
+
+
+BURSTS = {
+    "python": ["/usr/bin/python3", "-Bc", """
+import asyncio
+from election_agent import AsyncElection
+async def work(lease):
+    await asyncio.gather(*(lease.write_checkpoint_async(str(offset)) for offset in range(1, 501)))
+asyncio.run(AsyncElection("job").run(work))"""],
+    "typescript": ["node", "-e", """
+new (require('election-agent-client').Election)('job').run((lease) =>
+  Promise.all(Array.from({ length: 500 }, (_, i) => lease.writeCheckpoint(String(i + 1)))))"""],
+}
+
+
+@pytest.mark.parametrize("runtime", BURSTS)
+def test_concurrent_writes_are_merged_and_the_last_wins(bare_rig, runtime):
+    bare_rig.proxy.faults["PUT"] = [replace(502, "")]
+    program = bare_rig.spawn(*BURSTS[runtime], cwd=sdk.library(runtime), ELECTION_ENDPOINTS=bare_rig.proxy.url)
+    assert program.ended(60) == 0, program.output
+    assert {request.body["value"] for request in bare_rig.proxy.sent("PUT")} <= {"1", "500"}
+    assert bare_rig.agent.json("GET", CHECKPOINT)[1] == {"value": "500"}
