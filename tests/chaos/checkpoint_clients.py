@@ -118,11 +118,12 @@ class Operator:
         return f"{prefix}-{next(self.numbers)}"
 
     def work(self) -> None:
-        commands = [self.set_value, self.set_value, self.delete, self.export, self.export, self.restore]
+        commands = [self.set_value, self.set_value, self.delete, self.restore]
         for command in itertools.chain.from_iterable(self.rng.sample(commands, len(commands)) for _ in itertools.count()):
             if self.is_stopping:
                 return
             command(self.rng.choice(self.destinations))
+            self.export(self.rng.choice(self.destinations))  # immediately, while a cache can be stale
 
     def inject(self, process: subprocess.Popen[str], delay: float) -> None:
         if fault := self.fault:
@@ -165,16 +166,17 @@ class Operator:
         status, result, begin, end = self.run("delete", destination, election)
         if status == 0:
             self.history.writes.append(Write(election, None, begin, end, True, "delete"))
-            self.history.reads.append(Read(election, result[0]["value"], begin, end, "delete"))
-        else:
+            self.history.reads.append(Read(election, result["checkpoints"][0]["value"], begin, end, "delete"))
+        elif status != 1:  # which reports that nothing was deleted
             # An agent takes the lease for a deletion itself, so nothing fences a late request. That would excuse later losses here.
             self.history.writes.append(Write(election, None, begin, math.inf, False, "delete"))
             self.elections.append(self.new_name("vacant"))
             self.vacant[self.vacant.index(election)] = self.elections[-1]
 
     def export(self, destination: str) -> bool:
-        status, rows, begin, end = self.run("export", destination)
+        status, result, begin, end = self.run("export", destination)
         if status == 0:
+            rows = result["checkpoints"]
             values = {row["election"]: row["value"] for row in rows}
             self.history.reads += [Read(election, values.get(election), begin, end, "export") for election in self.elections]
             self.backups += [rows] if rows else []
@@ -185,5 +187,5 @@ class Operator:
             return
         backup = self.rng.choice(self.backups[-3:])
         rows = self.rng.sample(backup, min(3, len(backup)))
-        status, _, begin, end = self.run("import", destination, "-", "--replace", *SHORT_WAITS, stdin=json.dumps(rows))
+        status, _, begin, end = self.run("import", destination, "-", "--replace", *SHORT_WAITS, stdin=json.dumps({"checkpoints": rows}))
         self.history.writes += [Write(row["election"], row["value"], begin, end, status == 0, "import") for row in rows]
