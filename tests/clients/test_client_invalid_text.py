@@ -13,7 +13,7 @@ pytestmark = pytest.mark.thorough
 def write_title(rig, language, removed, endpoint):
     """Returns the program's output once it has read its checkpoint."""
     program = rig.spawn(*sdk.program(language, HERE / "truncated" / SOURCES[language]), removed, ELECTION_ENDPOINTS=endpoint)
-    program.wait_for(lambda: "exact:" in program.log, "the checkpoints", 60)
+    program.wait_for(lambda: "exact:" in program.output, "the checkpoints", 60)
     return program.output
 
 

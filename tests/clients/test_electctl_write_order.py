@@ -7,7 +7,8 @@ from rig_fixtures import Rig
 
 def test_every_write_has_a_higher_sequence_number_than_the_last(bare_rig: Rig) -> None:
     last = time.time_ns() // 1000
-    for command in (["run", "--once-per=24h", "job", "--", "true"], ["jobs", "pause", "job"], ["checkpoints", "set", "feed", "1"]):
+    for command in (["run", "--once-per=24h", "job", "--", "true"], ["jobs", "pause", "job", "--for=1h"],
+                    ["checkpoints", "set", "feed", "1"]):
         bare_rig.proxy.requests.clear()
         status, _, errors = Electctl().run(*command, host=bare_rig.proxy.url)
         assert status == 0, errors
