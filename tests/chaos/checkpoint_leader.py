@@ -20,7 +20,7 @@ def work(election: str, lease: Lease) -> None:
     for number in itertools.count():
         begin = time.monotonic()
         report("read", election, lease.read_checkpoint(), begin)
-        value, begin, outcome = f"{lease.fencing_token}.{number}", time.monotonic(), "failed"
+        value, begin, outcome = f"{election}.{lease.fencing_token}.{number}", time.monotonic(), "failed"
         report("began", election, value, begin)
         try:
             lease.write_checkpoint(value)

@@ -2,8 +2,8 @@ import asyncio
 from queue import Queue
 
 import pytest
-
 import vectors
+
 from election_agent import ConfigError, Election, Lease, UnavailableError
 from election_agent._limits import require_checkpoint
 from election_agent._writes import Write, WriteQueue, sequence_after

@@ -126,7 +126,7 @@ export class Lease {
    * Waits out an outage for as long as the lease survives it. Of concurrent calls, the last wins.
    *
    * @throws LeaseCanceledError if the lease has ended. `signal` is then aborted.
-   * @throws ConfigError if the value is empty or too long, or contains NUL or an unpaired surrogate.
+   * @throws ConfigError if the value is empty or too long, or is not valid Unicode without NUL.
    * @throws UnavailableError or AuthError if every endpoint fails. The value may have been stored.
    */
   readonly writeCheckpoint = async (value: string): Promise<void> => {

@@ -1,5 +1,5 @@
 // Warns on local:// about values that every agent rejects, whatever its settings. An error would
-// break programs that only ever run on local://.
+// break programs that only ever run on local://. Also checks checkpoints before they are sent.
 import { ConfigError } from './errors.js'
 import type { Config } from './options.js'
 
@@ -54,7 +54,7 @@ export function checkText(config: Config, option: string, text: string): boolean
   return !invalid
 }
 
-/** Rejects what an agent would not store, so that it fails no other write that it is merged with. */
+/** Rejects what an agent would not store, so that it fails no write that it is merged with. */
 export function requireCheckpoint(value: unknown, local: boolean): void {
   if (typeof value !== 'string') {
     throw new ConfigError(`value: must be a string, got ${typeof value}`)
