@@ -13,7 +13,8 @@
 
 #define OPERATION_MIN_MS 500
 #define OPERATION_MAX_MS 3000
-#define AGENT_PREFIX     "ela" /* the default key prefix of the agent and electctl */
+
+const char drivers_default_prefix[] = "ela";
 
 static bool is_set(const char *text)
 {
@@ -69,9 +70,9 @@ static enum err check_keys(const struct election_settings *settings, const struc
  */
 static const char *other_default_prefix(const struct election_settings *settings)
 {
-    bool is_agents = strcmp(settings->prefix, AGENT_PREFIX) == 0;
+    bool is_agents = strcmp(settings->prefix, drivers_default_prefix) == 0;
     bool is_project = strcmp(settings->prefix, settings->project) == 0;
-    return is_agents == is_project ? NULL : is_agents ? settings->project : AGENT_PREFIX;
+    return is_agents == is_project ? NULL : is_agents ? settings->project : drivers_default_prefix;
 }
 
 static enum err configure_redis(struct election_settings *out, const struct election_config *config,
@@ -104,6 +105,7 @@ static enum err configure_redis(struct election_settings *out, const struct elec
         .urls = out->urls,
         .n_urls = n,
         .prefix = out->prefix,
+        .has_default_prefix = config->redis_prefix == drivers_default_prefix,
         .operation_timeout_ms = operation_timeout_ms(out),
         .holdoff_ms = config->store_holdoff_ms,
         .allow_eviction = config->redis_allow_eviction,

@@ -36,6 +36,12 @@ struct election_settings {
 };
 
 /*
+ * The default key prefix of the agent and electctl. If election_config.redis_prefix has this address, the user has
+ * chosen no prefix. The symbol is not exported, so a program's own prefix always counts as chosen.
+ */
+extern const char drivers_default_prefix[];
+
+/*
  * Validates `config` and copies it to `out`. An error message begins with the name of the invalid field.
  * `out` contains pointers into itself, so it must not be moved.
  */

@@ -4,6 +4,7 @@
 
 #include "base/postgres_url.h"
 #include "client/setting_names.h"
+#include "client/settings.h"
 #include "electctl/destination/destination.h"
 #include "store/postgres/options.h"
 
@@ -99,6 +100,9 @@ enum err settings_for_store(struct election_config *config, const struct invocat
     config->store_holdoff_ms = options->holdoff_us / 1000;
     config->redis_mode = (enum election_redis_mode)options->mode;
     config->redis_prefix = options->redis_prefix != NULL ? options->redis_prefix : options->prefix;
+    if (!settings_has_prefix(invocation)) {
+        config->redis_prefix = drivers_default_prefix;
+    }
     config->redis_layout = (enum election_redis_layout)options->layout;
     config->redis_allow_eviction = options->allow_eviction;
     config->redis_tls_server_name = options->server_name;

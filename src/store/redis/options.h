@@ -9,6 +9,12 @@
 #include <stdint.h>
 
 /*
+ * On PostgreSQL, this key prefix selects the same tables as the default. On Redis it is another store, so omitting
+ * it would elect second leaders and run jobs again.
+ */
+#define REDIS_SCHEMA_PREFIX "election.ela"
+
+/*
  * Selects what each URL describes: one server, a list of servers that divide the elections among them, or the
  * seeds of a Redis Cluster.
  */
@@ -48,6 +54,8 @@ struct redis_options {
     const char *const *urls; /* one for each node of the quorum */
     size_t n_urls;
     const char *prefix;
+    /* The user has not chosen `prefix`. The store is then not created beside one with REDIS_SCHEMA_PREFIX. */
+    bool has_default_prefix;
     int64_t operation_timeout_ms;
     /*
      * The setting store.holdoff: the minimum wait before new leases are granted, after a deployment's only

@@ -224,6 +224,7 @@ static void *read_settings(const struct config *config, struct arena *arena)
         .urls = (const char *const *)config->redis_urls.items,
         .n_urls = config->redis_urls.n,
         .prefix = config->key_prefix,
+        .has_default_prefix = config->origin[CONFIG_SETTING_key_prefix] == NULL,
         .operation_timeout_ms = config->redis_operation_timeout_us / 1000,
         .holdoff_ms = config->store_holdoff_us / 1000,
         .allow_eviction = config->redis_allow_eviction,
@@ -362,9 +363,11 @@ static void find_layout(struct redis_store *self)
     /*
      * In two configurations, the workers start without first reading the key layout from Redis: REDIS_KIND,
      * and REDIS_FLAT outside cluster mode. With REDIS_FLAT, each connection's handshake still rejects a
-     * server that is set up for `redis.key_layout: kind`.
+     * server that is set up for `redis.key_layout: kind`. The default key prefix needs the probe,
+     * which decides whether the store may be created.
      */
-    if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER) ||
+    if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER &&
+         !self->redis.has_default_prefix) ||
         self->redis.layout == REDIS_KIND) {
         deployment_set_layout(&self->deployment, self->redis.layout);
         for (unsigned i = 0; i < self->n_workers; i++) {

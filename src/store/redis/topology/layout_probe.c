@@ -6,6 +6,9 @@
  * for keys written by other implementations of the election agent. While the owner of slot 0 does not respond,
  * the copy in another primary's record is used (primary_record.c). The probe runs on worker 0, with temporary
  * connections. A read-only store polls an empty deployment until another process stores the layout.
+ *
+ * Storing the layout creates the store. A process with the default key prefix does not do that if the servers
+ * have a store with REDIS_SCHEMA_PREFIX. It polls instead, until another process creates or restores its store.
  */
 #include <string.h>
 
@@ -53,6 +56,9 @@ struct redis_layout_probe {
     void (*on_layout)(struct redis_store *store, enum redis_layout layout);
     struct probed_server *servers;
     enum layout_value values[REDIS_NODES_MAX];
+    bool has_checked_prefix[REDIS_NODES_MAX];
+    bool found_other_store; /* a node has a store with REDIS_SCHEMA_PREFIX */
+    bool withholds_layout;  /* for that reason, this store is not created */
     bool scanning;
     /* the number of nodes that replied "flat leases": a process with the flat layout set them up */
     unsigned n_flat_nodes;
@@ -224,6 +230,61 @@ static void handle_rejection(struct probed_server *server, struct str error)
     }
 }
 
+static void set_value(struct probed_server *server, enum layout_value value)
+{
+    server->failed = false;
+    report_rejection(server, NULL, NULL);
+    server->probe->values[server->node] = value;
+}
+
+static enum err on_other_store_reply(void *user, const struct resp_value *value)
+{
+    struct probed_server *server = user;
+    struct redis_layout_probe *probe = server->probe;
+    server->pending = false;
+    if (value == NULL) {
+        return EA_OK;
+    }
+    /* A user whose ACL excludes the other store's keys cannot have been using that store. */
+    if (value->type == RESP_ERROR && !redis_error_is(redis_error_of(value->str), "NOPERM")) {
+        handle_rejection(server, value->str);
+    } else if (value->type != RESP_STRING && value->type != RESP_ERROR) {
+        return EA_PROTOCOL;
+    } else {
+        probe->has_checked_prefix[server->node] = true;
+        probe->found_other_store |= value->type == RESP_STRING && layout_parse(value->str) != LAYOUT_NONE;
+        set_value(server, LAYOUT_NONE);
+    }
+    schedule_evaluation(probe);
+    return EA_OK;
+}
+
+/*
+ * Reads the other store's layout, whose key is on the same server in every mode. Until the reply arrives, the node
+ * does not count as empty.
+ */
+static void check_other_store(struct probed_server *server)
+{
+    const struct redis_deployment *deployment = &server->probe->store->deployment;
+    struct redis_keys keys = deployment->keys;
+    char key[REDIS_KEY_BYTES_MAX];
+    keys.prefix = STR(REDIS_SCHEMA_PREFIX);
+    size_t n = redis_key_write_node(&keys, deployment_slot_tag(deployment, 0), key);
+    server->pending = true;
+    redis_command(
+        &server->conn,
+        RESP_ARGV(STR("EVAL"), redis_script_source(REDIS_SCRIPT_LAYOUT), STR("1"), str_from(key, n), STR("")),
+        on_other_store_reply, server);
+    conn_flush(&server->conn);
+}
+
+static bool must_check_prefix(const struct probed_server *server)
+{
+    const struct redis_layout_probe *probe = server->probe;
+    bool may_create = !waits_for_layout(probe) || probe->store->redis.layout != REDIS_AUTO;
+    return probe->store->redis.has_default_prefix && may_create && !probe->has_checked_prefix[server->node];
+}
+
 static enum err on_layout_reply(void *user, const struct resp_value *value)
 {
     struct probed_server *server = user;
@@ -236,11 +297,11 @@ static enum err on_layout_reply(void *user, const struct resp_value *value)
         handle_rejection(server, value->str);
     } else if (value->type != RESP_STRING) {
         return EA_PROTOCOL;
+    } else if (layout_parse(value->str) == LAYOUT_NONE && must_check_prefix(server)) {
+        check_other_store(server);
     } else {
-        server->failed = false;
-        report_rejection(server, NULL, NULL);
         probe->n_flat_nodes += str_eq(value->str, STR("flat leases"));
-        probe->values[server->node] = layout_parse(value->str);
+        set_value(server, layout_parse(value->str));
     }
     schedule_evaluation(probe);
     return EA_OK;
@@ -412,6 +473,10 @@ static bool is_scan_complete(const struct redis_layout_probe *probe)
 
 static enum layout_value layout_for_new_deployment(const struct redis_layout_probe *probe)
 {
+    /* Any key shows that the store exists, even if the shard with its layout has lost its data. */
+    if (probe->found_other_store && !probe->found_key) {
+        return probe->scanning && is_scan_complete(probe) ? LAYOUT_NONE : LAYOUT_UNKNOWN;
+    }
     if (probe->store->redis.layout == REDIS_FLAT) {
         return LAYOUT_FLAT;
     }
@@ -454,6 +519,18 @@ static void reject(struct redis_layout_probe *probe, bool is_kind_layout)
     probe->rejected = true;
     for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
         report_state(server, QUORUM_NODE_UNFIT, error.text);
+    }
+}
+
+static void report_other_store(const struct redis_layout_probe *probe)
+{
+    for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        if (server->stores_layout && conn_is_ready(&server->conn)) {
+            report_state(server, QUORUM_NODE_UNFIT,
+                         "store not created: Redis has a store with the key prefix " REDIS_SCHEMA_PREFIX
+                         "; set key_prefix to " REDIS_SCHEMA_PREFIX
+                         " to use it, or to ela for a separate store");
+        }
     }
 }
 
@@ -509,7 +586,10 @@ static void evaluate(struct loop *loop, struct loop_task *task)
         finish(probe, decision.layout == LAYOUT_KIND);
         return;
     }
-    if (decision.step == LAYOUT_EMPTY) {
+    probe->withholds_layout = decision.step == LAYOUT_EMPTY && probe->found_other_store;
+    if (probe->withholds_layout) {
+        report_other_store(probe);
+    } else if (decision.step == LAYOUT_EMPTY) {
         start_empty_timer(probe);
         health_set_empty(probe->store, true);
     } else if (decision.step == LAYOUT_WAIT) {
@@ -576,7 +656,8 @@ bool layout_probe_can_succeed(const struct redis_layout_probe *probe)
         bool may_reply = is_cluster(probe) ? may_cluster_respond(probe, server->node) : may_respond(server);
         reachable += server->stores_layout && may_reply ? 1 : 0;
     }
-    return probe->finished ? !probe->rejected : reachable > probe->store->deployment.n_nodes / 2;
+    return probe->finished ? !probe->rejected
+                           : !probe->withholds_layout && reachable > probe->store->deployment.n_nodes / 2;
 }
 
 void layout_probe_close(struct redis_layout_probe *probe)
