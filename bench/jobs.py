@@ -81,7 +81,7 @@ class Service:
         return [Run(**json.loads(line)) for line in self.database.sql("SELECT row_to_json(runs) FROM runs ORDER BY started").splitlines()]
 
     def command(self, *words: str) -> list[str]:
-        return [str(BUILD / "electctl"), "jobs", *words, "--store", self.database.url(), "--key-prefix", "election.ela"]
+        return [str(BUILD / "electctl"), "jobs", *words, "--store", self.database.url()]
 
     def job_states(self) -> list[str]:
         time.sleep(1)

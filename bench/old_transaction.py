@@ -45,7 +45,7 @@ WAITER_KEYS = "alive//%task-%"
 def add_waiters(server: Postgres) -> None:
     """Their rows are dated in the future, so that the sweep keeps them, as it does while the candidates wait."""
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
-        agent = Agent(directory, DRIVER=None, EMBEDDED_PATH=None, STORE=server.url(), KEY_PREFIX="election.ela").start()
+        agent = Agent(directory, DRIVER=None, EMBEDDED_PATH=None, STORE=server.url()).start()
         stack.callback(agent.stop)
         for election in range(ELECTIONS):
             for replica in range(1 + WAITERS):
@@ -69,7 +69,7 @@ def count_held(replicas: list[Program]) -> int:
 
 def deploy(build: pathlib.Path, url: str, limit_s: float) -> tuple[int, float]:
     """Returns the number of shards that new replicas hold, and how long that took."""
-    env = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "clients/python/src"), "EA_STORE": url, "EA_KEY_PREFIX": "election.ela"}
+    env = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "clients/python/src"), "EA_STORE": url}
     began = time.monotonic()
     replicas = [Program().run(build / "election-agent", "exec", "--", sys.executable, "-c", REPLICA, env=env) for _ in range(REPLICAS)]
     while count_held(replicas) < SHARDS and time.monotonic() < began + limit_s:

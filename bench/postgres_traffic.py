@@ -99,7 +99,7 @@ def start_replicas(stack: contextlib.ExitStack, setup: Setup, port: int) -> list
     url = f"postgres://app:{PASSWORD}@127.0.0.1:{port}/app?sslmode=disable&gssencmode=disable"
     endpoints = []
     for _ in range(setup.shared_agents):
-        agent = Agent(stack.enter_context(tempfile.TemporaryDirectory()), DRIVER=None, STORE=url, KEY_PREFIX="election.ela")
+        agent = Agent(stack.enter_context(tempfile.TemporaryDirectory()), DRIVER=None, STORE=url)
         stack.callback(agent.stop)
         endpoints.append(agent.start().url)
     prefix = [] if endpoints else [BUILD / "election-agent", "exec", "--"]
@@ -107,7 +107,7 @@ def start_replicas(stack: contextlib.ExitStack, setup: Setup, port: int) -> list
     stack.callback(stop, replicas)
     for i in range(setup.replicas):
         env = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "clients/python/src")}
-        env |= {"ELECTION_ENDPOINTS": endpoints[i % len(endpoints)]} if endpoints else {"EA_STORE": url, "EA_KEY_PREFIX": "election.ela"}
+        env |= {"ELECTION_ENDPOINTS": endpoints[i % len(endpoints)]} if endpoints else {"EA_STORE": url}
         replica = Program().run(*prefix, sys.executable, "-Bc", REPLICA % WORKLOADS[setup.workload].code, setup.term_s, env=env)
         replicas.append(replica)
         replica.wait_for(lambda: "started" in replica.log, "the replica to start", 60)

@@ -2,7 +2,7 @@
 #
 #     docker build -t worker examples/run
 #     docker run -e ELECTCTL_STORE=redis://redis-1,redis://redis-2,redis://redis-3 worker
-#     docker run -e ELECTCTL_STORE=postgres://app@db/app -e ELECTCTL_KEY_PREFIX=election.ela worker
+#     docker run -e ELECTCTL_STORE=postgres://app@db/app worker
 FROM electctl:1.2.0
 COPY worker.sh /usr/bin/worker
 ENTRYPOINT ["electctl", "run", "--verbose", "worker", "--"]

@@ -218,7 +218,7 @@ def test_a_leader_stays_at_the_only_agent_that_can_restore_its_lease(deployment:
     for epoch in 1, 2:
         leader.balancer.switch_to(own)  # until the grant is lost, the other agent works, and the client may move there
         with outage(link):
-            postgres.sql(f"BEGIN; SET LOCAL deadlock_timeout = '1min'; LOCK ela_records, ela_epoch;\n{backup}\nCOMMIT;")
+            postgres.sql(f"BEGIN; SET LOCAL deadlock_timeout = '1min'; LOCK election.ela_records, election.ela_epoch;\n{backup}\nCOMMIT;")
             leader.wait_for(lambda: other.metric("election_agent_store_epoch_changes_total") >= epoch and other.ready(), "the other agent's hold-off")
             leader.balancer.switch_to(other)
             leader.wait_for_failures(3)

@@ -111,8 +111,7 @@ def test_replicas_survive_a_crash_an_outage_a_rolling_restart_and_agent_crashes(
 def test_a_healthy_run_is_silent_and_a_shared_agent_alerts_when_no_replica_is_left(bare_rig, store):
     # Only the agents that members call export a group's metrics. Any agent can watch a shard, which is an election.
     shard = "tenants.0-of-3"
-    shared = bare_rig.new_agent(DRIVER=None, STORE=store.url, KEY_PREFIX="election.ela" if isinstance(store, OnPostgres) else None,
-                                METRIC_REQUIRED_ELECTIONS=f"scheduler,{shard}").start()
+    shared = bare_rig.new_agent(DRIVER=None, STORE=store.url, METRIC_REQUIRED_ELECTIONS=f"scheduler,{shard}").start()
     wait_for(lambda: not shared.metric("election_agent_store_node_state", state="recovering"), "all new Redis servers to join the quorum")
 
     def alerts(has_leader):

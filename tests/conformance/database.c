@@ -80,14 +80,14 @@ void test_database_advance_us(int64_t us)
 
 void test_database_settle(void)
 {
-    execute("BEGIN; LOCK bench_records; COMMIT");
+    execute("BEGIN; LOCK election.bench_records; COMMIT");
 }
 
 const struct postgres_options *test_database_options(void)
 {
     /* Only the first store creates the tables, which costs more than most tests. */
     if (database.stores++ > 0) {
-        execute("DELETE FROM bench_records");
+        execute("DELETE FROM election.bench_records");
     }
     database.options = (struct postgres_options){.url = database.url, .prefix = "bench"};
     return &database.options;

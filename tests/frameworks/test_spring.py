@@ -61,7 +61,7 @@ class Shop:
         return replica
 
     def observer(self):
-        return self.rig.new_agent(DRIVER=None, STORE=self.database.url(), KEY_PREFIX="election.ela").start()
+        return self.rig.new_agent(DRIVER=None, STORE=self.database.url()).start()
 
     def has(self, query, expected):
         wait_for(lambda: self.sql(query) == expected, f"{query} to return {expected}", STARTUP)

@@ -80,7 +80,7 @@ def test_agents_on_two_copies_of_a_store_alert(agents, clock, request, tmp_path,
         first.start()
         copy_url = server.url("moved")
     else:
-        server.sql("ALTER TABLE ela_epoch SET LOGGED")
+        server.sql("ALTER TABLE election.ela_epoch SET LOGGED")
         copy = standby_of(server, request)
         copy.sql("SELECT pg_promote()")
         copy_url = copy.url()
@@ -213,7 +213,7 @@ def test_locked_rows_are_reported_by_the_alert_the_log_and_doctor(agents, clock,
     assert campaign(agent, "ann")["elected"] and agent.json("DELETE", "/election/job", {"leader": "ann"})[0] == 200
     recording = Recording(clock, tmp_path, agent, step=STEP_S)
     with subprocess.Popen([program("psql"), "-XqAt", server.url()], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as psql:
-        print("BEGIN; SELECT 'locked' FROM ela_records WHERE key LIKE 'election/%' FOR UPDATE;", file=psql.stdin, flush=True)
+        print("BEGIN; SELECT 'locked' FROM election.ela_records WHERE key LIKE 'election/%' FOR UPDATE;", file=psql.stdin, flush=True)
         assert psql.stdout.readline() == "locked\n"
         recording.run(135, lambda: clock.call(campaign, agent, "bob"))
         assert recording.fired() == ["ElectionHasNoLeader job"]

@@ -98,9 +98,9 @@ def test_a_full_postgres_store_rejects_only_new_checkpoints(request, agents):
     store(agent, {"default/old": "1"})
     set_lock_delay(agent, "payroll")
     agent.stop()
-    server.sql("INSERT INTO ela_records SELECT key || n, value, version, epoch, written "
-               "FROM ela_records, generate_series(1, 19999) n WHERE key = 'election/default/old'")
-    server.sql("UPDATE ela_records SET written = now() - interval '999 days' WHERE key LIKE 'election/%'")
+    server.sql("INSERT INTO election.ela_records SELECT key || n, value, version, epoch, written "
+               "FROM election.ela_records, generate_series(1, 19999) n WHERE key = 'election/default/old'")
+    server.sql("UPDATE election.ela_records SET written = now() - interval '999 days' WHERE key LIKE 'election/%'")
     agent.start()
     status, error = write_new(agent, "new")
     assert status == 429 and "electctl checkpoints delete" in error["message"] and agent.metric(USAGE) == 100
@@ -120,7 +120,7 @@ def test_both_releases_work_after_a_deletion_and_a_rollback(request, agents, ser
     old_library, new_library = tmp_path / "clients/python/src", BUILD.parent / "clients/python/src"
     postgres = postgres_for(request) if name == "postgres" else None
     if postgres:
-        settings = {**on_postgres(postgres), "KEY_PREFIX": "election.ela"}
+        settings = {**on_postgres(postgres), "KEY_PREFIX": "election.ela"}  # the same schema in both releases
     else:
         settings = on(servers(3)) if name == "redis" else {"EMBEDDED_PATH": str(tmp_path / "db")}
     old, new = agents("old", **settings), agents("new", **settings)

@@ -41,10 +41,10 @@ def replica(server, tmp_path):
     (tmp_path / "app").chmod(0o755)
     started = []
 
-    def start(prefix):
-        line = command(PAGE, f"election-agent exec --store={URL} --key-prefix={prefix} ").replace(URL, server.url())
+    def start(prefix=""):
+        line = command(PAGE, f"election-agent exec --store={URL} " + (f"--key-prefix={prefix} " if prefix else "-- ")).replace(URL, server.url())
         started.append(program := Program().run("bash", "-c", f"exec {line}", cwd=tmp_path, env=ENVIRONMENT))
-        program.wait_for(lambda: "leading" in program.log, f"the leader of {prefix}", 30)
+        program.wait_for(lambda: "leading" in program.log, "the leader", 30)
         return program
 
     yield start
@@ -68,16 +68,16 @@ def test_staging_has_its_own_leader_and_removal_leaves_nothing(server, replica):
         return server.sql("SELECT oid FROM pg_class UNION ALL SELECT oid FROM pg_namespace UNION ALL SELECT oid FROM pg_proc ORDER BY 1")
 
     before = objects()
-    production, staging = replica("election.ela"), replica("election.staging")
+    production, staging = replica(), replica("staging")
     assert [program.output.count("tables created beside another store") for program in (production, staging)] == [0, 1]
-    leaders = [electctl(server, prefix, "elect", "leader", "scheduler")[:2] for prefix in ("election.ela", "election.staging")]
+    leaders = [electctl(server, prefix, "elect", "leader", "scheduler")[:2] for prefix in ("ela", "staging")]
     assert [status for status, _ in leaders] == [0, 0] and leaders[0] != leaders[1]
 
     (removal,) = (code for code in blocks(PAGE, "sql") if code.startswith("DROP"))
     stop(staging)
     with pytest.raises(AssertionError, match="cannot drop schema election"):
         server.sql(removal.replace("ela_", "staging_"), user="app")
-    assert electctl(server, "election.ela", "elect", "leader", "scheduler")[:2] == leaders[0]
+    assert electctl(server, "ela", "elect", "leader", "scheduler")[:2] == leaders[0]
     stop(production)
     server.sql(removal, user="app")
     assert objects() == before
@@ -93,10 +93,10 @@ def test_the_cron_script_prints_only_problems(server, replica):
         return [line.partition(" failed: ")[0] for line in mail().splitlines() if line.startswith("electctl ") and " failed: " in line]
 
     def run_job(program):
-        return electctl(server, "election.ela", "run", "report", "--once-per=1d", "--", program)[0]
+        return electctl(server, "ela", "run", "report", "--once-per=1d", "--", program)[0]
 
     leader, shards = "electctl elect leader scheduler", "electctl elect shards orders"
-    program = replica("election.ela")
+    program = replica()
     wait_for(lambda: mail() == "", "both shards to have an owner", 30)
     assert run_job("false") == 1 and failed() == ["electctl jobs"]
     assert run_job("true") == 0 and mail() == ""

@@ -17,7 +17,7 @@ WORK = "printf x >>work"
 # PostgreSQL fails only the writes that need a new page, such as the one that adds the record to a row.
 FAIL_RECORD_WRITES = """
 CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full USING MESSAGE = 'No space left on device'; END $$;
-CREATE TRIGGER full_disk BEFORE UPDATE ON ela_records FOR EACH ROW WHEN (NEW.value::text LIKE '%invoked%') EXECUTE FUNCTION fail();
+CREATE TRIGGER full_disk BEFORE UPDATE ON election.ela_records FOR EACH ROW WHEN (NEW.value::text LIKE '%invoked%') EXECUTE FUNCTION fail();
 """
 
 
@@ -58,7 +58,7 @@ def postgres_disk(request, agents) -> FullStore:
     assert campaign(agent, "first", "a", 15000)[1]["elected"]
     agent.stop()
     server.sql(FAIL_RECORD_WRITES)
-    return FullStore(server.url(), "No space left", lambda: server.sql("DROP TRIGGER full_disk ON ela_records"))
+    return FullStore(server.url(), "No space left", lambda: server.sql("DROP TRIGGER full_disk ON election.ela_records"))
 
 
 @pytest.fixture(params=["checkpoint_limit", "embedded_disk", pytest.param("postgres_disk", marks=pytest.mark.thorough)])

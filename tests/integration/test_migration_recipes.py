@@ -25,7 +25,6 @@ PAGE = "docs/operations/runbooks.md"
 [ENTRY_POINT] = blocks(PAGE, "sh")
 TEXT = section("operations/runbooks.md", "Migrate the schema")
 EXEC = (BUILD / "election-agent", "exec", "--admin.port=none", "--")
-PREFIX = "election.ela"
 OPERATOR = re.findall(r"(\w+)=", steps(PAGE, "Connect and check")[0].command)  # the variables that the page exports
 # If the file `long-job` exists at startup, the service also has a job, which runs until that file is deleted.
 APP = f"""#!{sys.executable} -B
@@ -67,9 +66,9 @@ class Service:
             (directory / name).write_text(text)
             (directory / name).chmod(0o755)
 
-    def run(self, script, launcher=EXEC, variables=("EA_STORE", "EA_KEY_PREFIX")):
+    def run(self, script, launcher=EXEC, variables=("EA_STORE",)):
         """By default, runs the script as a replica."""
-        env = {name: self.url if name.endswith("STORE") else PREFIX for name in variables}
+        env = dict.fromkeys(variables, self.url)
         return self.launch(*launcher, "sh", "-c", f'cd "$0"; {script}', self.directory, **env,
                            PATH=f"{BUILD}:{os.environ['PATH']}", PYTHONPATH=str(ROOT / "clients/python/src"))
 
@@ -176,8 +175,7 @@ def test_a_long_job_delays_only_a_start_that_migrates(service):
     before = service.journal()
     shows(service.run(ENTRY_POINT), "serving")
     migrating = service.deploy()
-    migrating.wait_for(lambda: "pause@" in Electctl().run("elect", "info", "report", "--store", service.url, host="none",
-                                                          ELECTCTL_KEY_PREFIX=PREFIX)[1], "the pause", 60)
+    migrating.wait_for(lambda: "pause@" in Electctl().run("elect", "info", "report", "--store", service.url, host="none")[1], "the pause", 60)
     assert service.journal() == before
 
     (service.directory / "long-job").unlink()

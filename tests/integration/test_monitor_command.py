@@ -77,7 +77,7 @@ def test_the_label_of_a_monitor_is_its_name_or_else_its_address(agents, redis, n
 
 def test_a_monitor_that_starts_first_creates_no_tables(agents, clock, request):
     server = postgres_for(request)
-    settings = {"DRIVER": None, "STORE": server.url(), "KEY_PREFIX": "election.ela"}
+    settings = {"DRIVER": None, "STORE": server.url()}
     monitor = agents("monitor", METRIC_REQUIRED_ELECTIONS="job", **settings).as_monitor().start()
     clock.wait_for(lambda: monitor.metric("election_agent_has_leader") == 0 and "store is empty" in monitor.output, "the empty store")
     assert server.sql("SELECT count(*) FROM pg_namespace WHERE nspname = 'election'") == "0"
@@ -89,7 +89,7 @@ def test_the_monitor_learns_a_store_id_that_is_written_after_it_has_connected(ag
     server = postgres_for(request)
     (agent,) = identified(agents(DRIVER=None, STORE=server.url()).start())
     agent.stop()
-    server.sql("DELETE FROM ela_records WHERE key = 'store/id'")
+    server.sql("DELETE FROM election.ela_records WHERE key = 'store/id'")
     monitor = agents("monitor", STORE=server.url()).as_monitor().start()
     agent.start()
     clock.wait_for(lambda: monitor.metric("election_agent_store_info"), "the store ID", 10)

@@ -54,7 +54,7 @@ def test_once_per_from_short_lived_processes(url, prefix):  # noqa: F811
 def test_once_is_skipped_only_within_its_term(postgres, prefix):  # noqa: F811
     options = ["--redis-prefix", prefix, "--once", "--term", "10m"]
     assert job_runs(postgres.url(), *options) and not job_runs(postgres.url(), *options)
-    postgres.sql(f"UPDATE {prefix}_records SET written = written - interval '11 min'")
+    postgres.sql(f"UPDATE election.{prefix}_records SET written = written - interval '11 min'")
     assert job_runs(postgres.url(), *options)
 
 

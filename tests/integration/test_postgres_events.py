@@ -20,7 +20,7 @@ REVOKED = ["pg_roles", "pg_settings", "pg_publication", "pg_publication_tables",
 def before_writes(server, name, statement):
     """Runs a PL/pgSQL statement in the agent's session at each write, until the function `name` is dropped."""
     server.sql(f"""CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN {statement}; RETURN NULL; END $$;
-                   CREATE TRIGGER injected BEFORE INSERT OR UPDATE ON {name}_records EXECUTE FUNCTION {name}();""")
+                   CREATE TRIGGER injected BEFORE INSERT OR UPDATE ON election.{name}_records EXECUTE FUNCTION {name}();""")
 
 
 def leader(make_agent, url):
@@ -89,8 +89,9 @@ def test_revoked_catalogs_do_not_prevent_startup(postgres, on, prefix, revoked):
     assert "wrong" not in found and "has 1 elections" in found and ("some checks were skipped" in found) == (revoked == REVOKED)
     once = "--key-prefix", prefix, "--once-per", "24h"
     assert job_runs(url, *once) and not job_runs(url, *once)
-    assert job_runs(url + "?options=-csearch_path%3Dstaging", *once), "an explicit search path selects a separate store"
-    postgres.sql(f"ALTER TABLE public.{prefix}_epoch SET LOGGED", prefix)
+    separate = electctl("run", "--store", url + "?options=-csearch_path%3Dstaging", *once, "backup", "--", "true")
+    assert "choose another prefix" in separate.stderr, "an explicit search path does not lead to the tables in election"
+    postgres.sql(f"ALTER TABLE election.{prefix}_epoch SET LOGGED", prefix)
     assert "starts no hold-off" in findings(url, "--key-prefix", prefix)
 
 

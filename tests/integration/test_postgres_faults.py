@@ -122,8 +122,8 @@ def test_cold_copy_with_an_older_epoch_starts_a_holdoff(primary, on, prefix, clo
     agent = on(primary.url(), LEASE_MAX_TERM="1h").start()
     # The state that a copy from an hour ago has: a valid epoch whose hold-off is long over, and no lease.
     assert campaign(agent, "job", "a", LONG)[1]["elected"]
-    primary.sql(f"""BEGIN; DELETE FROM {prefix}_records;
-                    UPDATE {prefix}_epoch SET id = gen_random_uuid(), xact = pg_current_xact_id(), began = now() - interval '1 h'; COMMIT""")
+    primary.sql(f"""BEGIN; DELETE FROM election.{prefix}_records;
+                    UPDATE election.{prefix}_epoch SET id = gen_random_uuid(), xact = pg_current_xact_id(), began = now() - interval '1 h'; COMMIT""")
     clock.wait_for(lambda: agent.metric(EPOCHS), "the new epoch")
     assert "hold-off" in campaign(agent, "job", "b", LONG)[1]["message"]
 
@@ -149,7 +149,7 @@ def test_promotion_of_a_standby_that_missed_a_grant(primary, on, prefix, clock):
         token = campaign(agents[0], "job", "a", LONG)[1]["token"]
         with checked(clock, agents):
             primary.shut_down(signal.SIGQUIT)
-            assert standby.sql(f"SELECT key FROM {prefix}_records WHERE key LIKE '%/job'; SELECT pg_promote()") == "t"
+            assert standby.sql(f"SELECT key FROM election.{prefix}_records WHERE key LIKE '%/job'; SELECT pg_promote()") == "t"
             newcomer = on(url, LEASE_MAX_TERM="1h").start()
             assert "hold-off" in campaign(newcomer, "job", "b", LONG)[1]["message"]
             assert_holdoff(agents, token)
@@ -180,7 +180,7 @@ def test_switchover_and_back_while_the_former_primary_is_a_standby(on):  # noqa:
 def test_restored_dump_or_dropped_tables(primary, on, prefix, clock, how):  # noqa: F811
     agents = start_pair(on, primary.url())
     with checked(clock, agents):
-        tables = f"{prefix}_records, {prefix}_epoch"
+        tables = f"election.{prefix}_records, election.{prefix}_epoch"
         script = primary.tool("pg_dump", "--clean", primary.url()) if how == "restore" else f"DROP TABLE {tables};"
         token = campaign(agents[0], "job", "a", LONG)[1]["token"]
         primary.sql(f"BEGIN; SET LOCAL deadlock_timeout = '1min'; LOCK {tables};\n{script}\nCOMMIT;")
@@ -239,7 +239,7 @@ def test_the_holdoff_alone_protects_a_lost_grant(primary, on, prefix, clock, los
     if dump:
         primary.sql(f"BEGIN;\n{dump}\nCOMMIT;")
     else:
-        primary.sql(f"DELETE FROM {prefix}_records")  # as if the commit had not reached the disk
+        primary.sql(f"DELETE FROM election.{prefix}_records")  # as if the commit had not reached the disk
         primary.crash()
     his.go_on() if rival_agent == "settled" else his.start()
     clock.wait_for(lambda: "hold-off" in (answer := campaign(his, "job", "b", 30000)[1]).get("message", "") or answer.get("elected"), "a response")

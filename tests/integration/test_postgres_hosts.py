@@ -43,7 +43,7 @@ def job(store, *options):
 
 
 def renewed(server, table="ela"):
-    return server.sql(f"SELECT value::json->>'renewed' FROM {table}_records WHERE key = 'election/default/job'")
+    return server.sql(f"SELECT value::json->>'renewed' FROM election.{table}_records WHERE key = 'election/default/job'")
 
 
 def renews(agent, election, token, term=LONG):
@@ -121,7 +121,7 @@ def test_waiters_leave_connection_slots_to_the_leader_after_a_restart(on, prefix
         token = campaign(agent, "job", "a", LONG)[1]["token"]
         for _ in range(3):
             stack.enter_context(job(server.url(), "--redis-prefix", prefix, "--term", "90s"))
-        wait_for(lambda: server.sql(f"SELECT count(*) FROM {prefix}_records WHERE key LIKE 'alive/default/job/%'") == "3", "the waiters", 60)
+        wait_for(lambda: server.sql(f"SELECT count(*) FROM election.{prefix}_records WHERE key LIKE 'alive/default/job/%'") == "3", "the waiters", 60)
         agent.pause()  # so that it reconnects last
         server.shut_down()
         server.settings["max_connections"] = 5

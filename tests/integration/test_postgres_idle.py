@@ -54,7 +54,7 @@ def test_an_idle_agent_notices_changes_without_notifications(clock, primary, on,
 
     writer = on(primary.url()).start()
     if not has_index:
-        primary.sql(f"""DROP INDEX {prefix}_version; ALTER TABLE {prefix}_records OWNER TO postgres; GRANT ALL ON {prefix}_records TO app""")
+        primary.sql(f"""DROP INDEX election.{prefix}_version; ALTER TABLE election.{prefix}_records OWNER TO postgres; GRANT ALL ON election.{prefix}_records TO app""")
     with PgBouncer(primary) as pooler:
         idle = on(pooler.start().url()).start()
         after_idling(lambda: campaign(writer, "job", "a", LONG), lambda: idle.metric("election_agent_elections") == 1, "the grant")
@@ -62,7 +62,7 @@ def test_an_idle_agent_notices_changes_without_notifications(clock, primary, on,
         for wanted in "standby", "active":
             after_idling(lambda: writer.json("PUT", "/status", {"state": wanted}), lambda: state(idle) == wanted, f"the state {wanted}")
         writer.stop()
-        after_idling(lambda: primary.sql(f"DELETE FROM {prefix}_epoch"), lambda: says(idle, "may have lost commits"), "the new epoch")
+        after_idling(lambda: primary.sql(f"DELETE FROM election.{prefix}_epoch"), lambda: says(idle, "may have lost commits"), "the new epoch")
 
 
 def test_the_standby_state_is_read_again_after_an_outage(clock, primary, on, prefix):  # noqa: F811
@@ -70,7 +70,7 @@ def test_the_standby_state_is_read_again_after_an_outage(clock, primary, on, pre
     host = Endpoint(primary)
     try:
         writer = on(primary.url()).start()
-        primary.sql(f"ALTER TABLE {prefix}_epoch SET LOGGED")
+        primary.sql(f"ALTER TABLE election.{prefix}_epoch SET LOGGED")
         clock.wait_for(lambda: writer.metric("election_agent_store_epoch_changes_total"), "the new epoch")
         agent = on(url_of(host)).start()
         host.target = None

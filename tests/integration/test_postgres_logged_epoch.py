@@ -17,12 +17,12 @@ from test_postgres_hosts import MANUAL, url_of
 
 
 def run_manual(server, prefix, persistence):  # noqa: F811
-    server.sql(re.search(f"ALTER TABLE election.ela_epoch SET {persistence}", MANUAL.read_text())[0].replace("election.ela", prefix), user="app")
+    server.sql(re.search(f"ALTER TABLE election.ela_epoch SET {persistence}", MANUAL.read_text())[0].replace(".ela", f".{prefix}"), user="app")
 
 
 def log_epoch(server, prefix):  # noqa: F811
     """Without the hold-off that the change itself starts."""
-    server.sql(f"BEGIN; ALTER TABLE {prefix}_epoch SET LOGGED; UPDATE {prefix}_epoch SET xact = pg_current_xact_id(); COMMIT")
+    server.sql(f"BEGIN; ALTER TABLE election.{prefix}_epoch SET LOGGED; UPDATE election.{prefix}_epoch SET xact = pg_current_xact_id(); COMMIT")
 
 
 def replicate_synchronously(server):
@@ -106,7 +106,7 @@ def test_the_feed_reports_writes_with_reused_transaction_ids(primary, on, prefix
 
         link.hold = switch_between_polls
         # Only a change makes an idle agent advance its position.
-        primary.sql(f"UPDATE {prefix}_records SET version = pg_current_xact_id(), epoch = (SELECT id FROM {prefix}_epoch) WHERE key = 'store/id'")
+        primary.sql(f"UPDATE election.{prefix}_records SET version = pg_current_xact_id(), epoch = (SELECT id FROM election.{prefix}_epoch) WHERE key = 'store/id'")
         wait_for(lambda: listed(observer) == {"job": "a"}, "the new primary's election")
 
 
@@ -115,7 +115,7 @@ def test_a_reused_transaction_id_is_a_different_version(primary, on, prefix):  #
     """The agent has read a vacancy that was then lost. The row now has a lease with the same transaction ID, which no poll reports."""
     agent = on(primary.url(), LEASE_MAX_TERM="1h").start()
     log_epoch(primary, prefix)
-    row = f"{prefix}_records WHERE key = 'election/default/job'"
+    row = f"election.{prefix}_records WHERE key = 'election/default/job'"
     assert campaign(agent, "job", "a", LONG)[1]["elected"]
     held = primary.sql(f"SELECT value FROM {row}")
     resign(agent, "job", "a")
@@ -146,8 +146,8 @@ def test_a_standby_behind_a_pooler_serves_no_reads(primary, on, prefix):  # noqa
 def test_a_restore_still_starts_a_holdoff(primary, on, prefix, clock, how):  # noqa: F811
     agents = start_pair(on, primary.url())
     log_epoch(primary, prefix)
-    tables = f"{prefix}_records, {prefix}_epoch"
-    script = primary.tool("pg_dump", "--clean", primary.url()) if how == "restored dump" else f"DELETE FROM {prefix}_records; DELETE FROM {prefix}_epoch;"
+    tables = f"election.{prefix}_records, election.{prefix}_epoch"
+    script = primary.tool("pg_dump", "--clean", primary.url()) if how == "restored dump" else f"DELETE FROM election.{prefix}_records; DELETE FROM election.{prefix}_epoch;"
     token = campaign(agents[0], "job", "a", LONG)[1]["token"]
     primary.sql(f"BEGIN; SET LOCAL deadlock_timeout = '1min'; LOCK {tables};\n{script}\nCOMMIT;")
     assert_holdoff(agents, token)

@@ -28,22 +28,22 @@ class Listener(Program):
         super().__init__()
         self.postgres, self.prefix, self.marks = postgres, prefix, 0
         self.run(program("psql"), "-XqAt", postgres.url(), stdin=subprocess.PIPE)
-        self.write_line(f'LISTEN "public.{prefix}_changes";')
+        self.write_line(f'LISTEN "election.{prefix}_changes";')
         self.notified_keys()
 
     def notified_keys(self):
         """Notifications arrive in commit order, so all earlier ones precede the mark."""
         self.marks += 1
-        self.write_line(f"NOTIFY \"public.{self.prefix}_changes\", 'mark {self.marks}';")
+        self.write_line(f"NOTIFY \"election.{self.prefix}_changes\", 'mark {self.marks}';")
         self.wait_for(lambda: f'"mark {self.marks}"' in self.output, "the notification")
         return set(re.findall(r'payload "(message/[^"]*)"', self.output))
 
     def rows(self):
-        return set(self.postgres.sql(f"SELECT key FROM {self.prefix}_records WHERE key LIKE 'message/%'").splitlines())
+        return set(self.postgres.sql(f"SELECT key FROM election.{self.prefix}_records WHERE key LIKE 'message/%'").splitlines())
 
     def messages(self):
         """Returns (type, candidate, was notified) for each message."""
-        rows = self.postgres.sql(f"SELECT key, value FROM {self.prefix}_records WHERE key LIKE 'message/%'").splitlines()
+        rows = self.postgres.sql(f"SELECT key, value FROM election.{self.prefix}_records WHERE key LIKE 'message/%'").splitlines()
         notified = self.notified_keys()
         fields = {key: urllib.parse.unquote(value).split("\t") for key, value in (row.split("|") for row in rows)}
         return {(text[1], text[5], key in notified) for key, text in fields.items()}

@@ -105,8 +105,7 @@ def test_agents_behind_a_pooler_resume_after_a_read_only_period(agents, database
 
 def test_logical_replication_resumes_after_the_tables_have_moved(agents, database):
     publisher, subscriber = database(wal_level="logical"), database(wal_retrieve_retry_interval="200ms")
-    agent = agents(STORE=publisher.url(), **SETTINGS).start()
-    agent.wait_for(lambda: says(agent, f"docs/{PAGE}#moving-the-tables"), "the warning")
+    agent = agents(STORE=publisher.url(), KEY_PREFIX="public.ela", **SETTINGS).start()
     leader = Leader(agent)
     subscriber.sql(setup_script("public.ela"), user="app")
     publisher.sql("CREATE PUBLICATION everything FOR ALL TABLES")
@@ -127,7 +126,7 @@ def test_logical_replication_resumes_after_the_tables_have_moved(agents, databas
             subscriber.sql(statements, user="app")
     replicate(2)
     agent.stop()
-    [agent.settings["KEY_PREFIX"]] = quoted(steps(PAGE, "Moving the tables")[-1])
+    agent.settings["KEY_PREFIX"] = quoted(steps(PAGE, "Moving the tables")[-1])[0] + "ela"
     agent.start()
     restart(publisher, subscriber)
     leader.check(agent)
@@ -137,17 +136,17 @@ def test_logical_replication_resumes_after_the_tables_have_moved(agents, databas
 def test_revoking_public_access_keeps_a_role_that_depended_on_it(agents, database):
     server = database()
     tables = "election.ela_records, election.ela_epoch"
-    server.sql(setup_script("election.ela") + f"REVOKE ALL ON {tables} FROM app; GRANT ALL ON {tables} TO PUBLIC")
+    server.sql(setup_script("ela") + f"REVOKE ALL ON {tables} FROM app; GRANT ALL ON {tables} TO PUBLIC")
     server.sql("GRANT USAGE ON SCHEMA election TO PUBLIC")
-    agent = agents(STORE=server.url(), KEY_PREFIX="election.ela", **SETTINGS).start()
+    agent = agents(STORE=server.url(), **SETTINGS).start()
     leader = Leader(agent)
 
     def advice():
-        return re.search("PUBLIC can write(.*) run (.*)", Electctl().run("doctor", "--store", server.url(), "--key-prefix=election.ela")[1])
+        return re.search("PUBLIC can write(.*) run (.*)", Electctl().run("doctor", "--store", server.url())[1])
 
     condition, statement = advice().groups()
     if "its own grant" in condition:
-        server.sql(setup_script("election.ela"))
+        server.sql(setup_script("ela"))
     server.sql(statement)
     restart(server)
     leader.check(agent)

@@ -35,8 +35,9 @@ def old_agent(make, url, key_prefix):
     return agent.start()
 
 
-@pytest.mark.parametrize("query, options", [("?schema=election", ()), ("?schema=public", OWN)], ids=["url", "key prefix"])
-@pytest.mark.repetition(quick="url")
+@pytest.mark.parametrize("query, options", [("", ()), ("?schema=public", ()), ("?schema=election", ()), ("?schema=public", OWN)],
+                         ids=["default", "public", "url", "key prefix"])
+@pytest.mark.repetition(quick="default")
 def test_the_schema_is_created_and_public_stays_empty(postgres, database, query, options):  # noqa: F811
     url = postgres.url(database)
     assert electctl("elect", "leader", "backup", "--store", url + query, *options).returncode == 1
@@ -48,15 +49,14 @@ def test_the_schema_is_created_and_public_stays_empty(postgres, database, query,
     assert schemas(postgres, database) == ["election"] and tables_in_public(postgres, database) == []
 
 
-@pytest.mark.thorough
 def test_a_migration_that_drops_unknown_tables_keeps_the_checkpoints(postgres, database):  # noqa: F811
     """Like Alembic, the migration drops every table on the search path that the application has no model for."""
     url = postgres.url(database)
-    assert job_runs(url, *OWN, *ONCE)
+    assert job_runs(url, *ONCE)
     postgres.sql("CREATE TABLE obsolete ()", database, "app")
     postgres.sql(r"""SELECT format('DROP TABLE %I', relname) FROM pg_class
                      WHERE relkind = 'r' AND pg_table_is_visible(oid) AND relnamespace <> 'pg_catalog'::regnamespace \gexec""", database, "app")
-    assert tables_in_public(postgres, database) == [] and not job_runs(url, *OWN, *ONCE)
+    assert tables_in_public(postgres, database) == [] and not job_runs(url, *ONCE)
 
 
 @pytest.mark.thorough
@@ -66,14 +66,14 @@ def test_many_processes_create_the_schema_through_pgbouncer(postgres, database):
 
     with PgBouncer(postgres) as pooler, concurrent.futures.ThreadPoolExecutor(8) as pool:
         pooler.start()
-        runs = list(pool.map(run, ["election.ela", "election.other"] * 4))
+        runs = list(pool.map(run, ["ela", "other", "election.ela", "election.other"] * 2))
     assert [done.returncode for done in runs] == [0] * 8 and "".join(done.stdout for done in runs) == "ran\n" * 2
     assert not any("duplicate key" in done.stderr for done in runs)
 
 
 def test_simultaneous_first_starts_with_different_schemas_create_one_store(postgres, database, on):  # noqa: F811
     """Both agents find an empty database, and then wait for the lock."""
-    agents = on(postgres.url(database), KEY_PREFIX="election.ela"), on(postgres.url(database), KEY_PREFIX=None)
+    agents = on(postgres.url(database), KEY_PREFIX="public.ela"), on(postgres.url(database), KEY_PREFIX=None)
     lock = Program().run(program("psql"), "-XqAt", postgres.url(database), stdin=subprocess.PIPE)
     try:
         lock.write_line("SELECT 'locked' FROM pg_advisory_lock(hashtext('election-agent DDL'));")
@@ -94,8 +94,9 @@ def test_a_typo_or_another_schema_creates_no_second_store(postgres, database):  
     fails_with(url + "?schema=Election", "create the schema")
     assert job_runs(url, *OWN)
     postgres.sql(f"CREATE SCHEMA shop AUTHORIZATION app; CREATE ROLE {database} LOGIN PASSWORD '{PASSWORD}'; GRANT ALL ON SCHEMA public TO {database}", database)
-    for store, options in (url + "?schema=shop", []), (url, ["--key-prefix", "public.ela"]), (postgres.url(database, database), []):
+    for store, options in (url + "?schema=shop", []), (url, ["--key-prefix", "public.ela"]):
         fails_with(store, "tables not created", "key prefix election.ela", options=options)
+    fails_with(postgres.url(database, database), "permission denied for schema election", "store schema ROLE")
     assert schemas(postgres, database) == ["election"]
 
 
@@ -114,8 +115,8 @@ def test_the_creation_of_a_second_store_is_reported(postgres, database, existing
 
 
 @pytest.mark.parametrize("schema, other, advice", [
-    ("election", [], "add the key prefix election.ela"), ("election", ["public.ela"], "add the key prefix election.ela"),
-    ("public", ["election.ela"], "move them")], ids=["no prefix", "public", "election"])
+    ("election", [], None), ("public", [], None), ("election", ["public.ela"], "add the key prefix election.ela"),
+    ("public", ["election.ela"], "move them")], ids=["no prefix", "no prefix and old tables", "public", "election"])
 @pytest.mark.repetition(quick="election")
 def test_the_script_creates_no_second_store(postgres, database, schema, other, advice):  # noqa: F811
     """psql continues after an error, unless ON_ERROR_STOP is set."""
@@ -125,7 +126,7 @@ def test_the_script_creates_no_second_store(postgres, database, schema, other, a
 
     postgres.sql("CREATE SCHEMA election", database, "app")
     assert "ERROR" not in psql(f"{schema}.ela") + psql(f"{schema}.ela")
-    assert advice in psql(*other)
+    assert advice in psql(*other) if advice else "ERROR" not in psql(*other)
     assert postgres.sql("SELECT DISTINCT schemaname FROM pg_tables WHERE tablename LIKE 'ela%'", database) == schema
 
 
@@ -154,7 +155,9 @@ def test_a_role_that_may_not_create_the_schema(postgres, database):  # noqa: F81
 @pytest.mark.parametrize("statements", ["error", pytest.param("manual", marks=pytest.mark.thorough)])
 def test_tables_are_moved_under_a_running_leader(postgres, database, on, statements):  # noqa: F811
     url = postgres.url(database)
+    postgres.sql(f"REVOKE CREATE ON DATABASE {database} FROM app")
     creator = on(url + "?schema=public", KEY_PREFIX=None).start()
+    postgres.sql(f"GRANT CREATE ON DATABASE {database} TO app")
     agents = [creator, on(url, KEY_PREFIX="public.ela").start(), on(url, KEY_PREFIX=None).start()]
     assert [says(agent, IN_PUBLIC) for agent in agents] == [True, False, False]
     token = campaign(creator, "job", "a", LONG)[1]["token"]

@@ -33,18 +33,18 @@ def test_successor_waits_for_the_old_leader_whoever_used_the_new_database(server
         assert extend(blue, "job", "old", TERM_MS)[0] == 200
         clock.wait_for(lambda: server.sql(row, "green") == server.sql(row), "replication", step=0.1)
 
-    row = f"SELECT value FROM {prefix}_records WHERE key = 'election/default/job'"
+    row = f"SELECT value FROM election.{prefix}_records WHERE key = 'election/default/job'"
     blue = on(server.url()).start()
     assert campaign(blue, "job", "old", TERM_MS)[1]["elected"]
     # The script declares a new store, which has no hold-off. A dump of the schema leaves the epoch table empty.
     script = electctl("store", "schema", "app", prefix).stdout
-    url = subscribe(server, clock, script + ("" if first_user == "schema script" else f"DELETE FROM {prefix}_epoch"))
+    url = subscribe(server, clock, script + ("" if first_user == "schema script" else f"DELETE FROM election.{prefix}_epoch"))
     green = on(url)
     if first_user == "command":
         electctl("elect", "resign", "other", "nobody", "--store", url, "--key-prefix", prefix)
     else:
         green.start()
-    assert server.sql(f"SELECT count(*) FROM {prefix}_epoch", "green") == "1"
+    assert server.sql(f"SELECT count(*) FROM election.{prefix}_epoch", "green") == "1"
     for _ in range(4):
         renew()
         clock.advance(10, step=1)
@@ -60,7 +60,7 @@ def test_successor_waits_for_the_old_leader_whoever_used_the_new_database(server
 
 def test_short_lived_process_does_not_wait_for_an_abandoned_inherited_lease(server, prefix, clock):  # noqa: F811
     assert job_runs(server.url(), "--key-prefix", prefix, "--once", "--term", "10m")
-    server.sql(f"DELETE FROM {prefix}_epoch")
+    server.sql(f"DELETE FROM election.{prefix}_epoch")
     electctl("elect", "resign", "other", "nobody", "--store", server.url(), "--key-prefix", prefix)
     clock.jump(660)
     assert job_runs(server.url(), "--key-prefix", prefix, "--once", "--term", "10m")
@@ -72,7 +72,7 @@ def test_waiting_candidate_is_written_every_ten_seconds(server, on, prefix, cloc
     server.sql(f"""CREATE TABLE writes (at timestamptz);
         GRANT INSERT ON writes TO app;
         CREATE FUNCTION count_write() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.writes VALUES (now()); RETURN NULL; END';
-        CREATE TRIGGER counted AFTER INSERT OR UPDATE ON {prefix}_records FOR EACH ROW WHEN (NEW.key LIKE 'alive//%') EXECUTE FUNCTION count_write()""")
+        CREATE TRIGGER counted AFTER INSERT OR UPDATE ON election.{prefix}_records FOR EACH ROW WHEN (NEW.key LIKE 'alive//%') EXECUTE FUNCTION count_write()""")
     started = clock.monotonic()
     for _ in range(9):
         assert not campaign(agent, "job", "waiter", 15000)[1]["elected"]

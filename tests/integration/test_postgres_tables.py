@@ -31,7 +31,7 @@ def test_session_state_in_a_pool_does_not_select_other_tables(postgres, database
         assert job_runs(pooler.url(database), *ONCE) and not job_runs(postgres.url(database), *ONCE)
         pooler.sql(f"RESET search_path; SET ROLE {database}; CREATE TEMPORARY TABLE ela_records ()", database, "app")
         assert not job_runs(pooler.url(database), *ONCE)
-    assert [name for name in schemas(postgres, database) if "temp" not in name] == ["public"]
+    assert [name for name in schemas(postgres, database) if "temp" not in name] == ["election"]
 
 
 @pytest.mark.thorough
@@ -55,17 +55,18 @@ def test_commands_that_only_read_create_nothing(postgres, database):  # noqa: F8
         assert done.returncode == 1 and 'nothing is stored under key prefix "ela"' in done.stderr, done
     assert "does not exist yet" in findings(url) and schemas(postgres, database) == []
     assert job_runs(url, "--once", "--term", "10m")
-    postgres.sql(f"CREATE ROLE {database} LOGIN PASSWORD '{PASSWORD}'; GRANT SELECT ON ela_records, ela_epoch TO {database}", database)
+    postgres.sql(f"CREATE ROLE {database} LOGIN PASSWORD '{PASSWORD}'; GRANT USAGE ON SCHEMA election TO {database};"
+                 f"GRANT SELECT ON election.ela_records, election.ela_epoch TO {database}", database)
     assert electctl("elect", "leader", "backup", "--store", postgres.url(database, database)).returncode == 0
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("scope", ["ALL TABLES", "TABLES IN SCHEMA public"])
+@pytest.mark.parametrize("scope", ["ALL TABLES", "TABLES IN SCHEMA election"])
 def test_tables_are_not_created_under_a_publication(postgres, database, scope):  # noqa: F811
     if "SCHEMA" in scope and int(postgres.sql("SHOW server_version_num")) < 150000:
         pytest.skip("publications of a schema need PostgreSQL 15")
     url = postgres.url(database)
-    postgres.sql(f"CREATE PUBLICATION everything FOR {scope}", database)
+    postgres.sql(f"CREATE SCHEMA election AUTHORIZATION app; CREATE PUBLICATION everything FOR {scope}", database)
     fails_with(url, 'publication "everything"', "electctl store schema")
     assert 'wrong: tables not created: publication "everything"' in findings(url) and schemas(postgres, database) == []
     postgres.sql(electctl("store", "schema", "app").stdout, database)
@@ -75,7 +76,7 @@ def test_tables_are_not_created_under_a_publication(postgres, database, scope): 
 @pytest.mark.thorough
 def test_polls_skip_dead_rows_and_doctor_reports_them(postgres, on, prefix):  # noqa: F811
     one, two = on(postgres.url()).start(), on(postgres.url()).start()
-    table = f"{prefix}_records"
+    table = f"election.{prefix}_records"
     with open_transaction(postgres, "SELECT pg_current_xact_id()"):
         postgres.sql(f"""BEGIN; INSERT INTO {table} SELECT 'dead/' || n, repeat('x', 1000), '1', gen_random_uuid(), now() FROM generate_series(1, 12000) n;
                          DELETE FROM {table} WHERE key LIKE 'dead/%'; COMMIT""")

@@ -59,7 +59,7 @@ def listed(agent):
 
 
 def stored(server, table):
-    return json.loads(server.sql(f"SELECT value FROM {table}_records WHERE key = 'election/default/job'"))
+    return json.loads(server.sql(f"SELECT value FROM election.{table}_records WHERE key = 'election/default/job'"))
 
 
 @pytest.mark.parametrize("pooled", [False, pytest.param(True, marks=pytest.mark.thorough)])
@@ -122,11 +122,11 @@ def test_the_standby_state_and_a_read_only_store_use_notifications(primary, on, 
 
 @pytest.mark.repetition
 def test_a_monitor_is_notified_of_a_new_store_id(primary, on, prefix, tap):  # noqa: F811
-    has_id = f"SELECT count(*) FROM {prefix}_records WHERE key = 'store/id'"
+    has_id = f"SELECT count(*) FROM election.{prefix}_records WHERE key = 'store/id'"
     writer, wire = on(primary.url()).start(), tap(primary)
     wait_for(lambda: primary.sql(has_id) == "1", "the store ID")
     writer.stop()
-    primary.sql(f"DELETE FROM {prefix}_records WHERE key = 'store/id'")
+    primary.sql(f"DELETE FROM election.{prefix}_records WHERE key = 'store/id'")
     on(wire.url).as_monitor().start()
     writer.start()
     wait_for(lambda: any(message.startswith(b"A") and b"store/id" in message for message in wire.received), "the notification")

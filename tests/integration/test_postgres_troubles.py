@@ -212,7 +212,7 @@ def test_batches_shrink_after_a_timeout_and_grow_again(primary, on, prefix):  # 
             END CASE;
             RETURN NEW;
         END$$;
-        CREATE TRIGGER record BEFORE UPDATE ON {prefix}_records FOR EACH ROW WHEN (NEW.key LIKE 'election/%')
+        CREATE TRIGGER record BEFORE UPDATE ON election.{prefix}_records FOR EACH ROW WHEN (NEW.key LIKE 'election/%')
         EXECUTE FUNCTION record()""")
 
     def acquire(shard):
@@ -240,7 +240,7 @@ def test_a_deleted_job_is_no_longer_listed(clock, primary, on, prefix, role):  #
         return f'election="{name}"' in "".join(line for line in process.http("GET", "/metrics")[2].splitlines() if "job_state{" in line)
 
     clock.wait_for(lambda: is_listed("deleted"), "the job")
-    primary.sql(f"DELETE FROM {prefix}_records WHERE key LIKE '%/deleted'")
+    primary.sql(f"DELETE FROM election.{prefix}_records WHERE key LIKE '%/deleted'")
     clock.wait_for(lambda: not is_listed("deleted"), "the deletion", 90, step=1)
     assert is_listed("kept")
 
@@ -250,22 +250,22 @@ def test_a_campaign_does_not_restore_a_deleted_checkpoint(primary, on, prefix): 
     token = campaign(agent, "job", "a", LONG, min_tenure=5000)[1]["token"]
     assert agent.json("PUT", path, {"leader": "a", "token": token, "value": "bad"})[0] == 200
     assert resign(agent, "job", "a")[0] == 200
-    primary.sql(f"DELETE FROM {prefix}_records WHERE key LIKE '%/job'")
+    primary.sql(f"DELETE FROM election.{prefix}_records WHERE key LIKE '%/job'")
     assert campaign(agent, "job", "b", LONG)[1]["elected"] and agent.json("GET", path)[0] == 404
-    assert "tenure" not in primary.sql(f"SELECT value FROM {prefix}_records WHERE key LIKE 'election/%'")
+    assert "tenure" not in primary.sql(f"SELECT value FROM election.{prefix}_records WHERE key LIKE 'election/%'")
 
 
 @pytest.mark.thorough
 def test_deleting_rows_lifts_the_checkpoint_limit(clock, primary, on, prefix):  # noqa: F811
     assert job_runs(primary.url(), "--key-prefix", prefix, "--once-per", "24h")
-    primary.sql(f"""INSERT INTO {prefix}_records SELECT key || n, value, version, epoch, written
-                    FROM {prefix}_records, generate_series(1, 20000) n WHERE key LIKE 'election/%'""")
+    primary.sql(f"""INSERT INTO election.{prefix}_records SELECT key || n, value, version, epoch, written
+                    FROM election.{prefix}_records, generate_series(1, 20000) n WHERE key LIKE 'election/%'""")
     agent = on(primary.url()).start()
 
     def write():
         assert campaign(agent, "new", "a", LONG)[1]["elected"]
         return agent.json("PUT", "/elections/default/new/checkpoint", {"leader": "a", "value": "x"})
     assert "too many checkpoints" in write()[1]["message"]
-    primary.sql(f"DELETE FROM {prefix}_records WHERE key NOT LIKE '%/new'")
+    primary.sql(f"DELETE FROM election.{prefix}_records WHERE key NOT LIKE '%/new'")
     clock.wait_for(lambda: write()[0] == 200, "a new checkpoint", 60, step=1)
     clock.wait_for(lambda: agent.json("GET", "/jobs")[1].get("jobs", []) == [], "all deletions", 120, step=1)

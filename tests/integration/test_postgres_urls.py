@@ -129,7 +129,7 @@ def test_schema_without_effect_is_reported(postgres, on, prefix, query, warning,
     agent = on("jdbc:" + postgres.url() + "?" + query).start()
     warnings = [event for event in agent.events() if "parameter" in event]
     assert [(warning in event["message"], event["parameter"]) for event in warnings] == [(True, parameter)]
-    assert postgres.sql(f"SELECT schemaname FROM pg_tables WHERE tablename = '{prefix}_epoch'") == "public"
+    assert postgres.sql(f"SELECT schemaname FROM pg_tables WHERE tablename = '{prefix}_epoch'") == "election"
 
 
 @pytest.fixture(scope="module")

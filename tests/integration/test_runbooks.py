@@ -25,7 +25,6 @@ from test_tutorial import TERM_S, URL, move_to_morning, wait_for_a_term
 RUNBOOKS = sections("docs/operations/runbooks.md")
 CONNECT, *CHECKS = RUNBOOKS["Connect and check"]
 PAUSE_A_LEADER = sections("docs/reference/electctl.md")["Pausing a leader with a handover"]
-PREFIX = "election.ela"
 EXEC = ["election-agent", "exec", "--"]
 WORKER = ["electctl", "run", "scheduler", "--restart", "--", "sh", "-c", "echo scheduling with token $ELECTION_TOKEN in process $$; exec sleep 3600"]
 CRON_JOB = Step("electctl run report --schedule '0 2 * * *' -- true", "...")
@@ -44,7 +43,7 @@ def operator_environment(directory: pathlib.Path) -> dict[str, str]:
 
 def start_replica(command: list[str], directory: pathlib.Path, env: dict[str, str], url: str) -> Program:
     """`exec` removes ELECTCTL_STORE, so its command uses the agent."""
-    store = {"EA_STORE": url, "EA_KEY_PREFIX": PREFIX, "ELECTCTL_STORE": url, "ELECTCTL_KEY_PREFIX": PREFIX}
+    store = {"EA_STORE": url, "ELECTCTL_STORE": url}
     return Program().run(*command, cwd=directory, env={**env, **store})
 
 
@@ -97,7 +96,7 @@ class Shop:
 
     def query(self, *words: str) -> dict:
         """Does not use the shell, which can be waiting for a stand-in."""
-        command = ["electctl", *words, "-o", "json", "--store", self.database.url(), "--key-prefix", PREFIX]
+        command = ["electctl", *words, "-o", "json", "--store", self.database.url()]
         return json.loads(subprocess.run(command, env=self.env, stdout=subprocess.PIPE, timeout=120).stdout)
 
     def election(self) -> dict:
@@ -278,7 +277,7 @@ def test_restart_redis_servers(request: pytest.FixtureRequest, servers: Callable
     for host, node in nodes.items():
         shell.follow(restart._replace(command=restart.command.replace("r1", host)))
         shell.follow(recovery, wait=clock.wait_for)
-        assert "paused_until" in node.call("GET", f"{PREFIX}/info/checkpoint/default/report")
+        assert "paused_until" in node.call("GET", "ela/info/checkpoint/default/report")
         shell.follow(sleep)
     shell.follow(stop_monitor)
     assert tokens_of(leader) == {token} and str(token) in shell.execute("electctl elect leaders")[1]

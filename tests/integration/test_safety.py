@@ -42,14 +42,14 @@ def on_postgres(postgres, prefix, tmp_path):
 
 
 def new_epoch(prefix, began="now()"):
-    return f"UPDATE {prefix}_epoch SET id = gen_random_uuid(), xact = pg_current_xact_id(), began = {began};"
+    return f"UPDATE election.{prefix}_epoch SET id = gen_random_uuid(), xact = pg_current_xact_id(), began = {began};"
 
 
 def test_a_grant_is_flushed_although_the_server_commits_asynchronously(on_postgres, postgres, prefix):
     postgres.sql(f"""CREATE TABLE {prefix}_log (setting text);
                      CREATE FUNCTION {prefix}_note() RETURNS trigger LANGUAGE plpgsql AS
                        $$BEGIN INSERT INTO {prefix}_log VALUES (current_setting('synchronous_commit')); RETURN NULL; END$$;
-                     CREATE CONSTRAINT TRIGGER note AFTER INSERT OR UPDATE ON {prefix}_records INITIALLY DEFERRED
+                     CREATE CONSTRAINT TRIGGER note AFTER INSERT OR UPDATE ON election.{prefix}_records INITIALLY DEFERRED
                        FOR EACH ROW WHEN (NEW.key LIKE 'election/%') EXECUTE FUNCTION {prefix}_note()""", user="app")
     wait_for(lambda: campaign(on_postgres, "a")[1].get("elected"), "a grant")
     assert postgres.sql(f"SHOW synchronous_commit; SELECT DISTINCT setting FROM {prefix}_log").split() == ["off", "on"]
@@ -57,19 +57,19 @@ def test_a_grant_is_flushed_although_the_server_commits_asynchronously(on_postgr
 
 def test_a_write_that_was_planned_in_an_earlier_epoch_is_not_applied(on_postgres, postgres, prefix):
     """The table lock lets polls pass and holds the write, so the agent cannot learn of the new epoch first."""
-    locks = f"FROM pg_locks WHERE relation = '{prefix}_records'::regclass"
+    locks = f"FROM pg_locks WHERE relation = 'election.{prefix}_records'::regclass"
     wait_for(lambda: campaign(on_postgres, "a")[1].get("elected"), "a grant")
     wait_for(lambda: on_postgres.json("DELETE", "/election/job", {"leader": "a"})[0] != 412, "the resignation")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         failover = pool.submit(postgres.sql, f"""
-            BEGIN; LOCK {prefix}_records IN EXCLUSIVE MODE;
+            BEGIN; LOCK election.{prefix}_records IN EXCLUSIVE MODE;
             DO $$BEGIN WHILE NOT EXISTS (SELECT {locks} AND NOT granted) LOOP PERFORM pg_sleep(0.005); END LOOP; END$$;
             {new_epoch(prefix)} COMMIT""")
         wait_for(lambda: failover.done() or postgres.sql(f"SELECT 1 {locks} AND mode = 'ExclusiveLock'"), "the lock")
         status, answer = campaign(on_postgres, "b")
         failover.result()
     assert status == 412, answer
-    assert postgres.sql(f"SELECT value::json->>'leader' FROM {prefix}_records WHERE key LIKE 'election/%'") == ""
+    assert postgres.sql(f"SELECT value::json->>'leader' FROM election.{prefix}_records WHERE key LIKE 'election/%'") == ""
 
 
 def test_a_cold_copy_starts_a_hold_off_of_at_least_store_holdoff(on_postgres, postgres, prefix):

@@ -124,7 +124,7 @@ def test_the_store_does_not_remember_a_drain_as_a_term(request: pytest.FixtureRe
     if store == "redis":
         assert int(server.call("HGET", "ela/info/node", "max_term")) == LONG
     else:
-        assert f'"longest":{LONG},' in server.sql("SELECT value FROM ela_records WHERE key = 'election/default/job'")
+        assert f'"longest":{LONG},' in server.sql("SELECT value FROM election.ela_records WHERE key = 'election/default/job'")
 
 
 @pytest.mark.parametrize("pair", ["redis"], indirect=True)

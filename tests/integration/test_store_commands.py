@@ -254,7 +254,7 @@ def test_reader_survives_a_crash_without_starting_an_epoch(store, clock):
         store.postgres.crash()
         clock.wait_for(lambda: "hold-off" in store.read("elect", "info", "job")[1], "the hold-off")
         clock.wait_for(lambda: "expired a" in events(watch), "the expiry", 90)
-        assert store.postgres.sql("SELECT count(*) FROM ela_epoch") == "0"
+        assert store.postgres.sql("SELECT count(*) FROM election.ela_epoch") == "0"
         agent = store.agent("second")
         clock.wait_for(lambda: campaign(agent, "other", "b", TERM)[1].get("elected"), "the end of the hold-off")
         clock.wait_for(lambda: {"elected b", "leads b"} & set(events(watch)), "the new leader")

@@ -30,7 +30,6 @@ from soak_history import LOOPS, History, record
 REPLICAS = pathlib.Path(__file__).with_name("replicas")
 SOURCES = {"python": "replica.py", "go": "replica.go", "typescript": "replica.mjs"}
 COMMAND = sys.executable, "-S", REPLICAS / "command.py"
-KEY_PREFIX = "election.ela"
 REQUIRED = "--metric.required_elections=scheduler,orders.0-of-8"
 WARNING = re.compile(r'^(WARN|ERROR|electctl: )|"level":"(warn|error|fatal)|^\S+ (warning|error|fatal) ')
 SAMPLE_S = 10
@@ -199,8 +198,8 @@ class PostgresDeployment(Deployment):
 
     def start_servers(self) -> None:
         self.database = self.stack.enter_context(Postgres(fsync="on", shared_buffers="128MB")).start()
-        self.settings = {"EA_STORE": self.database.url(), "EA_KEY_PREFIX": KEY_PREFIX, "EA_NAME": "shop", "EA_BIND": "127.0.0.1"}
-        self.operator = self.direct = {"ELECTCTL_STORE": self.database.url(), "ELECTCTL_KEY_PREFIX": KEY_PREFIX, "ELECTCTL_HOST": "none"}
+        self.settings = {"EA_STORE": self.database.url(), "EA_NAME": "shop", "EA_BIND": "127.0.0.1"}
+        self.operator = self.direct = {"ELECTCTL_STORE": self.database.url(), "ELECTCTL_HOST": "none"}
         self.ports = [free_port() for _ in range(4)]
         self.scrape_config = {"static_configs": [{"targets": [f"127.0.0.1:{port}" for port in self.ports]}]}
 
@@ -223,7 +222,8 @@ class PostgresDeployment(Deployment):
     def store_sizes(self) -> dict[str, int]:
         with contextlib.closing(psycopg2.connect(self.database.url(user="postgres"), connect_timeout=60)) as connection:
             cursor = connection.cursor()
-            cursor.execute(f"SELECT key, length(key) + length(value) FROM {KEY_PREFIX}_records")
+            cursor.execute("SET search_path = election, public")  # the release that has created the tables chose their schema
+            cursor.execute("SELECT key, length(key) + length(value) FROM ela_records")
             return dict(cursor.fetchall())
 
     def pids(self) -> dict[str, int]:
@@ -254,7 +254,7 @@ class RedisDeployment(Deployment):
         self.ports = [free_port(), free_port()]
         self.urls = [f"https://127.0.0.1:{port}" for port in self.ports]
         self.operator = {"ELECTCTL_HOST": ",".join(self.urls), "ELECTCTL_TLS_CA": str(self.pki / "ca.crt"), "ELECTCTL_BEARER": self.callers.tokens["admin"]}
-        self.direct = {"ELECTCTL_STORE": self.store, "ELECTCTL_KEY_PREFIX": KEY_PREFIX, "ELECTCTL_HOST": "none"}
+        self.direct = {"ELECTCTL_STORE": self.store, "ELECTCTL_HOST": "none"}
         self.scrape_config = {"scheme": "https", "tls_config": {"ca_file": str(self.pki / "ca.crt")},
                               "authorization": {"credentials": self.callers.tokens["observer"]},
                               "static_configs": [{"targets": [f"127.0.0.1:{port}" for port in self.ports]}]}
@@ -267,7 +267,7 @@ class RedisDeployment(Deployment):
             self.start_replica(n)
 
     def start_agent(self, n: int) -> None:
-        agent = self.spawn(f"agent{n}", self.release.agent, REQUIRED, EA_NAME="shop", EA_STORE=self.store, EA_KEY_PREFIX=KEY_PREFIX, EA_BIND="127.0.0.1",
+        agent = self.spawn(f"agent{n}", self.release.agent, REQUIRED, EA_NAME="shop", EA_STORE=self.store, EA_BIND="127.0.0.1",
                            EA_HTTP_PORT=self.ports[n - 1], EA_GRPC_PORT=free_port(), EA_TLS_CERT=self.pki / "server.crt",
                            EA_TLS_KEY=self.pki / "server.key", EA_AUTH_TOKENS_FILE=self.callers.path)
         agent.wait_for(lambda: is_listening(self.ports[n - 1]), "the agent's port")

@@ -14,20 +14,26 @@ static const char lock_sql[] = "SELECT pg_advisory_xact_lock(hashtext(" PG_DDL_L
 static const char no_conflict_sql[] =
     "SELECT ('another process has created the tables in schema ' || nspname)::int FROM " PG_CONFLICTING_TABLES
     " AND to_regclass($r) IS NULL;";
+/* The schema belongs to the role that has won the race. Another role may use its tables, but may not create any. */
+static const char no_winner_sql[] =
+    "SELECT ('another process has created the table ' || relname)::int FROM pg_class WHERE relname = '$P_records'"
+    " AND relnamespace = to_regnamespace('" PG_OWN_SCHEMA "') AND NOT has_schema_privilege(relnamespace, 'CREATE');";
 
 /* The second column is the key prefix of another store in this database, preferably one in the same schema. */
 static const char is_new_sql[] =
     "SELECT to_regclass($r) IS NULL, (" PG_STORE_PREFIXES " ORDER BY nspname <> $S, r.oid LIMIT 1);";
 /* clang-format on */
 
-void pg_ddl_add(struct postgres *pg, enum pg_message message)
+void pg_ddl_add(struct postgres *pg, enum pg_message message, struct str grants)
 {
     pg_add(pg, lock_sql, STR(""));
     if (message == PG_CREATE_TABLES) {
         pg_add(pg, no_conflict_sql, STR(""));
+        pg_add(pg, pg->server.lacks_schema ? no_winner_sql : "", STR(""));
         pg_add(pg, pg->server.lacks_schema ? "CREATE SCHEMA IF NOT EXISTS " PG_OWN_SCHEMA ";" : "", STR(""));
         pg_add(pg, is_new_sql, STR(""));
         pg_add(pg, pg_sql_schema, STR(""));
+        buf_add_str(&pg->sql.text, grants);
         /*
          * pg_sql_schema inserts an epoch row that declares the store new, so that no hold-off is needed. That
          * is wrong if this process has seen an epoch before, because then the tables existed and were lost.

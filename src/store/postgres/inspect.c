@@ -2,14 +2,15 @@
  * The store chooses the schema for its tables by the first rule that applies:
  *
  *  1. The schema that the key prefix specifies, or in which this process found the tables before, if it
- *     contains the tables.
+ *     contains the tables. A process that found them in PG_OWN_SCHEMA chooses again if "public" has tables too.
  *  2. The schema to which the tables that this process used have been moved.
  *  3. The schema that the key prefix specifies. The tables will be created there.
  *  4. The first schema on the search path that contains the tables.
- *  5. Any other schema that contains the tables, if the role owns them or was granted access to them. If
- *     the URL sets the search path, this rule only leads from "public" to PG_OWN_SCHEMA, because frameworks
- *     add "schema=public" to every URL.
- *  6. The first schema on the search path. The tables will be created there.
+ *  5. Any other schema that contains the tables, if the role owns them or was granted access to them, and the
+ *     URL sets no search path.
+ *  6. PG_OWN_SCHEMA, if it contains the tables and the search path leads to "public".
+ *  7. PG_DEFAULT_SCHEMA. The tables will be created there. If this process has used tables in "public", it
+ *     creates them there again, because a restore that has dropped them is about to do the same.
  *
  * The session's search path is reset to its default first, because another client of a pooler may have
  * changed it.
@@ -44,13 +45,14 @@ static const char server_sql[] =
     " current_setting('default_transaction_isolation') = 'serializable',"
     " coalesce(current_schema(), CASE WHEN btrim(current_setting('search_path'), '\" ') = '" PG_OWN_SCHEMA "' THEN '" PG_OWN_SCHEMA "' END),"
     " to_regnamespace('" PG_OWN_SCHEMA "') IS NULL, has_database_privilege(current_database(), 'CREATE'),"
-    " (" PG_STORE_PREFIXES " AND NOT EXISTS (SELECT FROM pg_class WHERE relname = '$P_records') ORDER BY r.oid LIMIT 1)";
+    " (" PG_STORE_PREFIXES " AND NOT EXISTS (SELECT FROM pg_class WHERE relname = '$P_records') ORDER BY r.oid LIMIT 1),"
+    " NOT has_schema_privilege(to_regnamespace('public'), 'USAGE'), " PG_PATH_IS_PUBLIC ", " PG_DEFAULT_SCHEMA;
 
 /*
  * The remaining columns of server_sql. They read catalogs that hardened databases revoke. The server checks
  * privileges before it evaluates any condition, so a denied column has to be left out of the text.
  */
-enum { WAL_SENDERS, ACTIVITY, SETTINGS, LOGIN_SETTINGS, SYSTEM_ID, TIMELINE, PUBLICATIONS, N_OPTIONAL };
+enum { WAL_SENDERS, ACTIVITY, SETTINGS, LOGIN_SETTINGS, SYSTEM_ID, TIMELINE, DEFAULT_GRANTS, PUBLICATIONS, N_OPTIONAL };
 #define WAL_COLUMNS (1U << SYSTEM_ID | 1U << TIMELINE)
 static const struct {
     const char *name; /* occurs in the error, in any language */
@@ -70,12 +72,13 @@ static const struct {
     [SYSTEM_ID] = {"pg_control_system", ", (pg_control_system()).system_identifier"},
     [TIMELINE] = {"pg_walfile_name", /* a WAL file's name begins with the current timeline */
         ", ('x' || left(pg_walfile_name(CASE WHEN NOT pg_is_in_recovery() THEN '0/1'::pg_lsn END), 8))::bit(32)::int8"},
+    [DEFAULT_GRANTS] = {"pg_default_acl", ", (" PG_DEFAULT_GRANTS ")"},
     [PUBLICATIONS] = {"pg_publication", ", (SELECT min(pubname::text) FROM pg_publication WHERE puballtables"},
 };
 
 static const char schema_publications_sql[] =
     " OR oid IN (SELECT pnpubid FROM pg_publication_namespace JOIN pg_namespace n ON n.oid = pnnspid"
-    " WHERE nspname = coalesce(nullif($1, ''), current_schema()))";
+    " WHERE nspname = coalesce(nullif($1, ''), " PG_DEFAULT_SCHEMA "))";
 /* clang-format on */
 
 enum {
@@ -100,14 +103,24 @@ enum {
     SERVER_LACKS_OWN_SCHEMA,
     SERVER_MAY_CREATE_SCHEMA,
     SERVER_OTHER_PREFIX,
+    SERVER_DENIES_PUBLIC,
+    SERVER_PATH_IS_PUBLIC,
+    SERVER_DEFAULT_SCHEMA,
     SERVER_LACKS_STANDBY,
     SERVER_FEW_SLOTS_FREE,
     SERVER_PATH_FROM_CLIENT,
     SERVER_READ_ONLY_LOGIN,
     SERVER_SYSTEM_ID,
     SERVER_TIMELINE,
+    SERVER_DEFAULT_GRANTS,
     SERVER_PUBLICATION,
 };
+
+/* True if missing tables are created in sql->schema, and not in the default schema. */
+static bool keeps_schema(const struct pg_sql *sql)
+{
+    return pg_sql_prefix_has_schema(sql) || (sql->table_oid != 0 && strcmp(sql->schema, "public") == 0);
+}
 
 void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection, unsigned denied)
 {
@@ -128,8 +141,7 @@ void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection
         return;
     }
     if (libpq.serverVersion(conn) >= SCHEMA_PUBLICATIONS_VERSION) {
-        pg_sql_add(sql, conn, schema_publications_sql,
-                   pg_sql_prefix_has_schema(sql) ? str_of(sql->schema) : STR(""));
+        pg_sql_add(sql, conn, schema_publications_sql, keeps_schema(sql) ? str_of(sql->schema) : STR(""));
     }
     pg_sql_add(sql, conn, ")", STR(""));
 }
@@ -189,20 +201,17 @@ static bool choose_tables(const struct pg_sql *sql, const PGresult *tables, cons
     for (int row = 0; row < n && *chosen < 0; row++) {
         *chosen = table_oid(tables, row) == sql->table_oid ? row : -1;
     }
-    if (*chosen >= 0 || pg_sql_prefix_has_schema(sql)) {
+    int own = find_schema(tables, PG_OWN_SCHEMA);
+    bool may_be_superseded = *chosen == own && find_schema(tables, "public") >= 0;
+    if (pg_sql_prefix_has_schema(sql) || (*chosen >= 0 && !may_be_superseded)) {
         return true;
     }
+    *chosen = -1;
     if (n > 0 && pg_field(tables, 0, TABLE_PATH_POSITION).n > 0) {
         *chosen = 0;
         return true;
     }
-    if (path_is_explicit) {
-        int own = find_schema(tables, PG_OWN_SCHEMA);
-        bool is_public = str_eq(pg_field(server, 0, SERVER_SCHEMA), STR("public"));
-        *chosen = is_public && own >= 0 && pg_is_true(tables, own, TABLE_GRANTED) ? own : -1;
-        return true;
-    }
-    for (int row = 0; row < n; row++) {
+    for (int row = 0; row < n && !path_is_explicit; row++) {
         if (pg_is_true(tables, row, TABLE_GRANTED) && *chosen >= 0) {
             pg_failure_set(
                 failure, PG_PERMANENT,
@@ -216,6 +225,9 @@ static bool choose_tables(const struct pg_sql *sql, const PGresult *tables, cons
             *chosen = row;
         }
     }
+    if (*chosen < 0 && pg_is_true(server, 0, SERVER_PATH_IS_PUBLIC)) {
+        *chosen = own;
+    }
     return true;
 }
 
@@ -223,8 +235,10 @@ static bool choose_tables(const struct pg_sql *sql, const PGresult *tables, cons
 static void plan_tables(struct pg_sql *sql, const PGresult *tables, const PGresult *row,
                         struct pg_server *server)
 {
-    if (!pg_sql_prefix_has_schema(sql)) {
-        (void)snprintf(sql->schema, sizeof sql->schema, "%s", pg_field(row, 0, SERVER_SCHEMA).p);
+    if (!keeps_schema(sql)) {
+        bool has_default = pg_field(row, 0, SERVER_DEFAULT_SCHEMA).n > 0;
+        (void)snprintf(sql->schema, sizeof sql->schema, "%s",
+                       pg_field(row, 0, has_default ? SERVER_DEFAULT_SCHEMA : SERVER_SCHEMA).p);
     }
     bool is_own = strcmp(sql->schema, PG_OWN_SCHEMA) == 0;
     int conflict = is_own && libpq.ntuples(tables) > 0 ? 0 : find_schema(tables, PG_OWN_SCHEMA);
@@ -285,7 +299,35 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
     server->owns_tables = pg_is_true(tables, chosen, TABLE_OWNED);
     sql->table_oid = table_oid(tables, chosen);
     (void)snprintf(sql->schema, sizeof sql->schema, "%s", pg_field(tables, chosen, TABLE_SCHEMA).p);
+    bool is_own = strcmp(sql->schema, PG_OWN_SCHEMA) == 0;
+    server->has_second_set = is_own && find_schema(tables, "public") >= 0;
+    sql->watch = !is_own || server->has_second_set          ? PG_WATCH_NOTHING
+                 : pg_is_true(row, 0, SERVER_DENIES_PUBLIC) ? PG_WATCH_CATALOG
+                                                            : PG_WATCH_NAME;
     return true;
+}
+
+struct str pg_inspect_grants(const struct pg_sql *sql, PGresult *const *results, size_t n)
+{
+    const PGresult *row = results[n - 1];
+    bool replaces_public = !pg_sql_prefix_has_schema(sql) && strcmp(sql->schema, PG_OWN_SCHEMA) == 0 &&
+                           pg_is_true(row, 0, SERVER_PATH_IS_PUBLIC);
+    return replaces_public && libpq.ntuples(results[n - 2]) == 0 ? pg_field(row, 0, SERVER_DEFAULT_GRANTS)
+                                                                 : STR("");
+}
+
+bool pg_server_has_one_store(const struct pg_server *server, const struct pg_sql *sql,
+                             struct pg_failure *failure)
+{
+    if (server->has_second_set) {
+        pg_failure_set(failure, PG_PERMANENT,
+                       "tables exist in two schemas: %s_records is in " PG_OWN_SCHEMA
+                       " and in public, so candidates "
+                       "can use different ones and cause split brain; stop all candidates, and drop one set "
+                       "(docs/stores/postgresql.md#two-sets-of-tables)",
+                       pg_sql_base(sql));
+    }
+    return !server->has_second_set;
 }
 
 bool pg_server_is_primary(const struct pg_server *server, bool has_alternative, bool only_reads,

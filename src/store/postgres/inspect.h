@@ -39,7 +39,8 @@ struct pg_server {
     bool has_index;
     bool epoch_is_logged; /* a crash or failover starts no new epoch */
     bool owns_tables;
-    bool lacks_schema; /* PG_OWN_SCHEMA is selected and does not exist yet */
+    bool has_second_set; /* the chosen tables are in PG_OWN_SCHEMA, and "public" has some too */
+    bool lacks_schema;   /* PG_OWN_SCHEMA is selected and does not exist yet */
     bool may_create_schema;
     /* a schema whose tables forbid creating new ones (see PG_CONFLICTING_TABLES), as an SQL identifier; or empty */
     char conflicting_schema[PG_SCHEMA_BYTES];
@@ -67,6 +68,11 @@ bool pg_inspect_omit(unsigned *denied, const struct pg_failure *failure);
  */
 bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection, PGresult *const *results,
                      size_t n, struct pg_server *server, struct pg_failure *failure) EA_MUST_CHECK;
+/* Returns the GRANT statements that follow the creation of the tables. The text belongs to `results`. */
+struct str pg_inspect_grants(const struct pg_sql *sql, PGresult *const *results, size_t n);
+/* Returns false and sets `failure` if other processes may use other tables, so that this one must not write. */
+bool pg_server_has_one_store(const struct pg_server *server, const struct pg_sql *sql,
+                             struct pg_failure *failure) EA_MUST_CHECK;
 /*
  * Returns true if the server is usable as the primary. Otherwise sets `failure` and returns false. A
  * read-only server is always rejected. A read-only login is accepted if the caller `only_reads`.

@@ -29,28 +29,55 @@ const char pg_sql_upgrade[] = "CREATE INDEX IF NOT EXISTS \"$P_version\" ON $R (
 
 /* clang-format off */
 /*
- * The script creates the tables in one block, because psql continues after an error. The block applies the rule
- * of PG_CONFLICTING_TABLES. The arguments are an expression for the schema, and the prefix twice.
+ * The setup script is one block, because psql continues after an error. It applies the rule of
+ * PG_CONFLICTING_TABLES. The variable `target` is the schema of the key prefix, or NULL.
  */
-#define SCRIPT_BEGIN \
-    "DO $$DECLARE\n" \
-    "  target name := %s;\n" \
-    "  used name[];\n" \
-    "BEGIN\n" \
-    "PERFORM pg_advisory_xact_lock(hashtext(" PG_DDL_LOCK "));\n" \
-    "used := ARRAY(SELECT nspname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace\n" \
-    "  WHERE relname = '%s_records' AND relpersistence <> 't');\n" \
-    "IF target <> ALL (used) AND '" PG_OWN_SCHEMA "' = ANY (used) THEN\n" \
-    "  RAISE 'the tables exist in schema " PG_OWN_SCHEMA "; add the key prefix " PG_OWN_SCHEMA ".%s after the role';\n" \
-    "ELSIF target <> ALL (used) AND target = '" PG_OWN_SCHEMA "' AND used <> '{}' THEN\n" \
-    "  RAISE 'the tables exist in another schema; move them (docs/stores/postgresql.md#moving-the-tables)';\n" \
-    "END IF;\n"
+static const char script_begin[] =
+    "  path text := current_setting('search_path');\n"
+    "  used name[];\n"
+    "  grants text;\n"
+    "BEGIN\n"
+    "PERFORM pg_advisory_xact_lock(hashtext(" PG_DDL_LOCK "));\n"
+    "used := ARRAY(SELECT nspname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace\n"
+    "  WHERE relname = '$P_records' AND relpersistence <> 't');\n";
+
+static const char script_default_target[] =
+    "target := (SELECT s FROM unnest(current_schemas(false)) WITH ORDINALITY p(s, place)\n"
+    "  WHERE s = ANY (used) ORDER BY place LIMIT 1);\n"
+    "IF target IS NULL AND '" PG_OWN_SCHEMA "' = ANY (used) AND " PG_PATH_IS_PUBLIC " THEN\n"
+    "  target := '" PG_OWN_SCHEMA "';\n"
+    "ELSIF target IS NULL THEN\n"
+    "  target := " PG_DEFAULT_SCHEMA ";\n"
+    "  IF target IS DISTINCT FROM current_schema() AND has_table_privilege('pg_default_acl', 'SELECT') THEN\n"
+    "    grants := (" PG_DEFAULT_GRANTS ");\n"
+    "  END IF;\n"
+    "END IF;\n";
 
 /* CREATE SCHEMA IF NOT EXISTS would need a privilege on the database even if the schema exists. */
-static const char own_schema_script[] =
-    "IF to_regnamespace('" PG_OWN_SCHEMA "') IS NULL THEN\n"
+static const char script_enter_target[] =
+    "IF target <> ALL (used) AND '" PG_OWN_SCHEMA "' = ANY (used) THEN\n"
+    "  RAISE 'the tables exist in schema " PG_OWN_SCHEMA "; add the key prefix " PG_OWN_SCHEMA ".$P after the role';\n"
+    "ELSIF target <> ALL (used) AND target = '" PG_OWN_SCHEMA "' AND used <> '{}' THEN\n"
+    "  RAISE 'the tables exist in another schema; move them (docs/stores/postgresql.md#moving-the-tables)';\n"
+    "ELSIF target = '" PG_OWN_SCHEMA "' AND to_regnamespace('" PG_OWN_SCHEMA "') IS NULL THEN\n"
     "  CREATE SCHEMA " PG_OWN_SCHEMA ";\n"
-    "END IF;\n";
+    "END IF;\n"
+    "PERFORM set_config('search_path', quote_ident(target), true);\n";
+
+/* A migration can run the script in a transaction that continues with its own tables. */
+static const char script_end[] =
+    "EXECUTE coalesce(grants, '');\n"
+    "PERFORM set_config('search_path', path, true);\n"
+    "END";
+
+/*
+ * Restoring a dump can add tables to "public". The invalid cast fails the message, as in ddl.c, and the store then
+ * chooses its tables again. The argument is the key prefix without its schema.
+ */
+#define WATCH_NAME " AND (to_regclass('public.\"%s_records\"') || ' is in public')::int IS NULL"
+#define WATCH_CATALOG \
+    " AND (SELECT (relname || ' is in public')::int FROM pg_class" \
+    " WHERE relname = '%s_records' AND relnamespace = to_regnamespace('public')) IS NULL"
 /* clang-format on */
 
 enum err pg_sql_init(struct pg_sql *sql, const char *prefix, struct error *error)
@@ -104,6 +131,15 @@ static void add_literal(struct pg_sql *sql, PGconn *conn, struct str value)
     libpq.freemem(literal);
 }
 
+static void add_watch(struct pg_sql *sql)
+{
+    if (sql->watch == PG_WATCH_NAME) {
+        buf_format(&sql->text, WATCH_NAME, pg_sql_base(sql));
+    } else if (sql->watch == PG_WATCH_CATALOG) {
+        buf_format(&sql->text, WATCH_CATALOG, pg_sql_base(sql));
+    }
+}
+
 /*
  * Appends `template` with the placeholders of pg_sql_add() replaced. If `value` is NULL, $1 and $I become the
  * parameters of a prepared statement instead of literals.
@@ -129,6 +165,8 @@ static void expand(struct pg_sql *sql, PGconn *conn, const char *template, const
             } else {
                 add_literal(sql, conn, str_of(channel));
             }
+        } else if (mark[1] == 'W') {
+            add_watch(sql);
         } else if (mark[1] == 'S') {
             add_literal(sql, conn, str_of(sql->schema));
         } else if (value == NULL) {
@@ -162,8 +200,8 @@ void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, stru
      * A pooler can hand the session to another process. The name depends on the text and the tables, so that
      * it cannot mean different SQL there.
      */
-    uint64_t name =
-        str_hash(str_of(template), str_hash(str_of(sql->prefix), str_hash(str_of(sql->schema), 0)));
+    uint64_t tables = str_hash(str_of(sql->prefix), str_hash(str_of(sql->schema), sql->watch));
+    uint64_t name = str_hash(str_of(template), tables);
     size_t i = 0;
     while (i < sql->n_prepared && sql->prepared[i] != template) {
         i++;
@@ -182,29 +220,44 @@ void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, stru
     pg_sql_add(sql, conn, sql->epoch[0] != '\0' ? "($1, $I);" : "($1, NULL);", value);
 }
 
+/* Appends the body of the setup script's block to sql->text. */
+static void add_script(struct pg_sql *sql, const char *role)
+{
+    bool has_schema = pg_sql_prefix_has_schema(sql);
+    /* A key prefix contains no quotes. */
+    buf_format(&sql->text, "DECLARE\n  target name%s%s%s;\n", has_schema ? " := '" : "", sql->schema,
+               has_schema ? "'" : "");
+    pg_sql_add(sql, NULL, script_begin, STR(""));
+    pg_sql_add(sql, NULL, has_schema ? "" : script_default_target, STR(""));
+    pg_sql_add(sql, NULL, script_enter_target, STR(""));
+    pg_sql_add(sql, NULL, pg_sql_schema, STR(""));
+    pg_sql_add(sql, NULL, pg_sql_upgrade, STR(""));
+    pg_sql_add(sql, NULL, "GRANT SELECT, INSERT, UPDATE, DELETE ON $R, $E TO ", STR(""));
+    add_identifier(&sql->text, role);
+    if (has_schema) {
+        buf_format(&sql->text, ";\nGRANT USAGE ON SCHEMA \"%s\" TO ", sql->schema);
+    } else {
+        buf_add_str(&sql->text, STR(";\nIF target = '" PG_OWN_SCHEMA "' THEN\n"
+                                    "  GRANT USAGE ON SCHEMA " PG_OWN_SCHEMA " TO "));
+    }
+    add_identifier(&sql->text, role);
+    buf_add_str(&sql->text, has_schema ? STR(";\n") : STR(";\nEND IF;\n"));
+    pg_sql_add(sql, NULL, script_end, STR(""));
+}
+
 enum err postgres_schema(const char *prefix, const char *role, struct buf *out, struct error *error)
 {
     struct pg_sql sql = {.text = BUF_EMPTY};
     if (pg_sql_init(&sql, prefix, error) != EA_OK) {
         return EA_CONFIG;
     }
-    struct buf quoted = BUF_EMPTY;
-    add_identifier(&quoted, role);
-    char target[sizeof sql.schema + 2] = "current_schema()";
-    if (sql.schema[0] != '\0') {
-        (void)snprintf(target, sizeof target, "'%s'", sql.schema); /* a key prefix contains no quotes */
+    add_script(&sql, role);
+    /* The role's name must not contain the quote that ends the block. */
+    char quote[24] = "$$";
+    for (unsigned i = 0; strstr(role, quote) != NULL; i++) {
+        (void)snprintf(quote, sizeof quote, "$q%u$", i);
     }
-    buf_format(out, SCRIPT_BEGIN "%s", target, pg_sql_base(&sql), pg_sql_base(&sql),
-               strcmp(sql.schema, PG_OWN_SCHEMA) == 0 ? own_schema_script : "");
-    pg_sql_add(&sql, NULL, pg_sql_schema, STR(""));
-    buf_add_str(&sql.text, STR("END$$;\n"));
-    pg_sql_add(&sql, NULL, pg_sql_upgrade, STR(""));
-    pg_sql_add(&sql, NULL, "GRANT SELECT, INSERT, UPDATE, DELETE ON $R, $E", STR(""));
-    buf_format(out, "%s TO %.*s;\n", sql.text.p, STR_ARG(quoted));
-    if (sql.schema[0] != '\0') {
-        buf_format(out, "GRANT USAGE ON SCHEMA \"%s\" TO %.*s;\n", sql.schema, STR_ARG(quoted));
-    }
-    buf_fini(&quoted);
+    buf_format(out, "DO %s%s%s;\n", quote, sql.text.p, quote);
     buf_fini(&sql.text);
     return EA_OK;
 }

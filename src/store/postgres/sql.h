@@ -20,11 +20,52 @@
 /* The name of the advisory lock under which tables are created, as an SQL literal. */
 #define PG_DDL_LOCK "'election-agent DDL'"
 
+/* clang-format off */
+/*
+ * An SQL condition that is true if the search path leads to "public", even if that schema is missing or unusable.
+ * Such a path is no choice of a schema, because it is PostgreSQL's default and frameworks add it to every URL.
+ */
+#define PG_PATH_IS_PUBLIC \
+    "coalesce(current_schema() = 'public', ' ' || translate(current_setting('search_path'), '\",', '  ') LIKE '% public')"
+/*
+ * The schema for new tables if the key prefix names none. Migration tools reject or drop unknown tables in "public",
+ * so PG_OWN_SCHEMA takes its place if the role can create them there, and if no other tables forbid that.
+ */
+#define PG_DEFAULT_SCHEMA \
+    "CASE WHEN " PG_PATH_IS_PUBLIC \
+    "\n  AND NOT EXISTS (SELECT FROM pg_class WHERE relname = '$P_records' AND relpersistence <> 't')" \
+    "\n  AND coalesce(has_schema_privilege(to_regnamespace('" PG_OWN_SCHEMA "'), 'CREATE')" \
+    " AND has_schema_privilege(to_regnamespace('" PG_OWN_SCHEMA "'), 'USAGE')," \
+    "\n    has_database_privilege(current_database(), 'CREATE'))" \
+    "\n  THEN '" PG_OWN_SCHEMA "' ELSE current_schema() END"
+/*
+ * Selects statements that give other roles, such as that of a backup, the access to new tables in PG_OWN_SCHEMA that
+ * they would have had in "public". It omits the two roles as which Supabase serves its REST API.
+ */
+#define PG_DEFAULT_GRANTS \
+    "SELECT string_agg(format('GRANT USAGE ON SCHEMA " PG_OWN_SCHEMA " TO %s;" \
+    " GRANT %s ON " PG_OWN_SCHEMA ".%I, " PG_OWN_SCHEMA ".%I TO %s;'," \
+    "\n    who, what, '$P_records', '$P_epoch', who), '')" \
+    "\n  FROM (SELECT coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') who, string_agg(privilege_type, ', ') what" \
+    "\n    FROM pg_default_acl, aclexplode(defaclacl)" \
+    "\n    WHERE defaclobjtype = 'r' AND defaclrole = to_regrole(quote_ident(current_user))" \
+    "\n    AND defaclnamespace IN (0, to_regnamespace('public')) AND grantee <> defaclrole GROUP BY grantee) grants" \
+    "\n  WHERE who NOT IN ('anon', 'authenticated')"
+/* clang-format on */
+
+/* How a process that uses PG_OWN_SCHEMA detects tables in "public", which processes that start would prefer. */
+enum pg_watch {
+    PG_WATCH_NOTHING,
+    PG_WATCH_NAME,    /* costs almost nothing, but needs USAGE on "public" */
+    PG_WATCH_CATALOG, /* has to be planned with each message behind a pooler */
+};
+
 struct pg_sql {
     char prefix[PG_PREFIX_BYTES_MAX + 1];
     /* the schema of the tables; while it is empty, table names are unqualified */
     char schema[PG_SCHEMA_BYTES];
     uint64_t table_oid; /* of the records table, which keeps it in another schema; 0 until it is found */
+    enum pg_watch watch;
     /* the ID of the epoch (a period without lost commits); empty until the first poll */
     char epoch[PG_UUID_BYTES];
     struct buf text;  /* the message being built, NUL-terminated */
@@ -52,6 +93,7 @@ static inline bool pg_sql_prefix_has_schema(const struct pg_sql *sql)
  *  $P      the key prefix without its schema
  *  $S      the schema, as a string literal
  *  $C, $c  the NOTIFY channel that includes the schema, as an identifier and as a string literal
+ *  $W      a further condition for `watch`, which fails the message if "public" has a records table
  *  $I      the epoch ID, as a string literal
  *  $1      `value`, as a string literal
  */

@@ -103,8 +103,6 @@ class Replicas(contextlib.AbstractContextManager):
 
     def __init__(self, directory, command, store=None, **variables):
         self.directory, self.command, self.variables = directory.resolve(), command, variables
-        if store and store.startswith("postgres"):
-            self.variables = {"EA_KEY_PREFIX": "election.ela", **variables}  # as in the README
         self.prefix = [BUILD / "election-agent", "exec", f"--store={store}", "--"] if store else []
         self.all = []
 

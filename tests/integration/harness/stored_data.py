@@ -42,8 +42,8 @@ class Embedded:
 
 
 class Postgres:
-    def __init__(self, request, schema="public", **settings):
-        self.server, self.schema = postgres_for(request), schema
+    def __init__(self, request, **settings):
+        self.server = postgres_for(request)
         self.settings = {"DRIVER": None, "EMBEDDED_PATH": None, "STORE": self.server.url(), **settings}
 
     def save(self):
@@ -53,8 +53,8 @@ class Postgres:
     def restore(self, lines):
         """The transaction IDs are replaced, because the agent would otherwise detect the restore."""
         self.server.sql("\n".join(lines), user="app")
-        self.server.sql(f"UPDATE {self.schema}.ela_epoch SET xact = pg_current_xact_id();"
-                        f"UPDATE {self.schema}.ela_records SET version = pg_current_xact_id();")
+        self.server.sql("SET search_path = election, public;"
+                        "UPDATE ela_epoch SET xact = pg_current_xact_id(); UPDATE ela_records SET version = pg_current_xact_id();")
 
 
 class Redis:
@@ -130,7 +130,7 @@ class Kubernetes:
 STORES = {
     "embedded": Embedded,
     "postgres": Postgres,
-    "schema": lambda request: Postgres(request, "election", KEY_PREFIX="election.ela"),
+    "schema": lambda request: Postgres(request, KEY_PREFIX="election.ela"),
     "redis": Redis,
     "quorum": lambda request: Redis(request, nodes=3),
     "shards": lambda request: Redis(request, mode="sharding", shards=2, REDIS_KEY_LAYOUT="kind"),
