@@ -8,6 +8,22 @@
 #include "core/names.h"
 #include "core/request.h"
 
+/*
+ * The words by which electctl recognizes the error of a list that waits for a scan, and is worth retrying. The error
+ * has the second ones too if that scan is making progress. Released programs depend on both.
+ */
+#define CHECKPOINT_SCAN_TEXT          "scanning"
+#define CHECKPOINT_SCAN_PROGRESS_TEXT "keys so far"
+
+/*
+ * Tells a store which rows the caller uses, so that it can save the reads of the others. It may return those like
+ * deleted checkpoints, or in full. A store calls the functions on the request's worker. Each can be NULL.
+ */
+struct checkpoint_filter {
+    bool (*uses_name)(const struct checkpoint_filter *filter, struct election_name name);
+    bool (*uses_value)(struct str checkpoint);
+};
+
 /* Empties request->list. Returns the name after which the page begins, which points into request->after. */
 struct election_name checkpoint_page_begin(struct election_request *request);
 

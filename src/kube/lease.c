@@ -301,13 +301,18 @@ static void on_response(struct kube_request *request)
     json_decref(rest);
 }
 
+void kube_lease_add_path(struct buf *path, const char *ns)
+{
+    buf_add_str(path, STR(PATH));
+    buf_add_url_component(path, str_of(ns));
+    buf_add_str(path, STR("/leases"));
+}
+
 static void send_request(struct kube *kube, struct kube_lease_call *call, enum kube_method method,
                          const char *what, const char *ns, const char *name, struct str body)
 {
     struct buf path = BUF_EMPTY;
-    buf_add_str(&path, STR(PATH));
-    buf_add_url_component(&path, str_of(ns));
-    buf_add_str(&path, STR("/leases"));
+    kube_lease_add_path(&path, ns);
     if (name != NULL) {
         buf_add_str(&path, STR("/"));
         buf_add_url_component(&path, str_of(name));
@@ -392,9 +397,7 @@ struct kube_lease_watch *kube_lease_watch_start(struct kube *kube,
     struct buf path = BUF_EMPTY;
     struct buf field = BUF_EMPTY;
     w->options = *options;
-    buf_add_str(&path, STR(PATH));
-    buf_add_url_component(&path, str_of(options->ns));
-    buf_add_str(&path, STR("/leases"));
+    kube_lease_add_path(&path, options->ns);
     buf_add(&path, "", 1);
     if (options->name != NULL) {
         buf_format(&field, "metadata.name=%s", options->name);

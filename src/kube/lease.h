@@ -59,6 +59,9 @@ struct str kube_lease_owner(const struct kube_lease *lease);
 enum err kube_lease_decode(struct kube_lease *out, const json_t *object, struct error *error) EA_MUST_CHECK;
 void kube_lease_encode(const struct kube_lease *lease, struct buf *out);
 
+/* Appends the path of the namespace's Leases. */
+void kube_lease_add_path(struct buf *path, const char *ns);
+
 /*
  * A request for one Lease. The caller zeroes it before its first use and keeps it valid until `done`. It can
  * then be reused.

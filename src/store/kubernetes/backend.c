@@ -151,6 +151,7 @@ const struct cas_backend kubernetes_cas_backend = {
     .write = write_lease,
     .cancel = cancel,
     .stop_waiting = stop_waiting,
+    .poll = lease_scan_poll,
     .on_failure = on_failure,
     .on_rollback = on_rollback,
     .share_candidate = candidates_share,
@@ -187,6 +188,7 @@ static void on_watch(void *user, enum kube_event event, const struct kube_lease 
     store->probe.last_contact = clock_mono(&clock_system);
     switch (event) {
     case KUBE_LISTING:
+        lease_scan_cancel(store);
         cas_cache_load_begin(&store->cas);
         standby_state_on_list(store, true);
         break;

@@ -6,6 +6,7 @@
  *   backend.c        reads, writes and the watch
  *   lease_record.c   conversion between Leases and records
  *   name.c           Lease names
+ *   scan.c           the list of all Leases that an export waits for
  *   status.c         permissions, reachability and the store's status
  *   messages.c       messages between agents
  *   candidates.c     messages that list an agent's waiting candidates
@@ -73,6 +74,14 @@ struct standby_lease {
     struct kube_lease_call call;
 };
 
+/* The list that compares the cache with the API server. See scan.c. */
+struct lease_scan {
+    struct kube_list list;
+    struct buf path; /* Empty unless the list is in progress. */
+    struct mono began;
+    struct error error; /* Why the last list failed. EA_OK after a success. */
+};
+
 struct kubernetes {
     struct cas_store cas;
     struct kube *kube;
@@ -80,6 +89,7 @@ struct kubernetes {
 
     struct permission_check check;
     struct reachability_probe probe;
+    struct lease_scan scan;
     struct message_channel messages;
     struct standby_lease standby_state;
     /* The message being assembled for the other agents, which lists this agent's waiting candidates. */
@@ -104,6 +114,12 @@ extern const struct cas_backend kubernetes_cas_backend;
 
 /* Starts the watch on the namespace's Leases, which keeps the cache in store->cas current. */
 void lease_feed_open(struct kubernetes *store);
+
+/* --- scan.c --- */
+
+/* Implements cas_backend.poll. */
+const char *lease_scan_poll(struct cas_store *cas);
+void lease_scan_cancel(struct kubernetes *store);
 
 /* --- messages.c --- */
 

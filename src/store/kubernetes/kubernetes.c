@@ -125,6 +125,7 @@ static void close_store(struct store *store)
     self->cas.closing = true;
     status_close(self);
     kube_lease_watch_stop(self->watch);
+    lease_scan_cancel(self);
     candidates_close(self);
     messages_close(self);
     standby_state_close(self);

@@ -8,6 +8,7 @@ store_kubernetes_lib = static_library(
     'kubernetes.c',
     'lease_record.c',
     'name.c',
+    'scan.c',
     'settings.c',
     'standby_state.c',
     'messages.c',

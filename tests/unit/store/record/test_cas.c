@@ -22,6 +22,7 @@ static struct record_fixture {
     struct cas_record written; /* The record of the latest write. */
     bool accepts_cached;       /* For the next requests. */
     bool may_share_write;
+    bool is_complete;
     uint64_t token;
     int32_t term_cut_ms;
     int64_t timeout_ms; /* 0 for none. */
@@ -64,6 +65,12 @@ static void on_cancel(struct cas_store *store, struct cas_call *call)
     note('x');
 }
 
+static const char *on_poll(struct cas_store *store)
+{
+    note('p');
+    return "no poll";
+}
+
 static void on_done(struct election_request *request)
 {
     note((char)('0' + (request - fx.requests)));
@@ -84,7 +91,8 @@ static void open_store(void)
                                                .key = pg_key_write,
                                                .read = on_read,
                                                .write = on_write,
-                                               .cancel = on_cancel};
+                                               .cancel = on_cancel,
+                                               .poll = on_poll};
     struct election_id id;
     fx = (struct record_fixture){.call = NULL};
     clock_fake_init(&fx.clock);
@@ -122,6 +130,7 @@ static const struct election_request *submit(enum election_op op, const char *ca
         .token = fx.token,
         .may_share_write = fx.may_share_write,
         .accepts_cached = fx.accepts_cached,
+        .is_complete = fx.is_complete,
         .page_size = 10,
         .start = fx.clock.mono,
         .deadline = fx.timeout_ms > 0 ? mono_add_ms(fx.clock.mono, fx.timeout_ms) : MONO_NEVER,
@@ -492,10 +501,96 @@ static void a_request_whose_write_may_have_been_overwritten_is_not_decided_again
     }
 }
 
+/* Runs one step of an_export_waits_for_a_later_poll_and_its_reads(). */
+static void run_export_step(char step, struct mono *poll_began)
+{
+    const struct election_id id = id_of("election/k/e");
+    switch (step) {
+    case 'E':
+        submit(OP_LIST_CHECKPOINTS, "");
+        break;
+    case 'G':
+        fx.timeout_ms = 0;
+        submit(OP_GET, "");
+        break;
+    case '(':
+        *poll_began = fx.clock.mono;
+        break;
+    case ')':
+        cas_catch_up_polled(&fx.store, *poll_began);
+        break;
+    case 'H':
+        cas_cache_renew(&fx.store, &id, &(struct cas_renewal){"2", 13, {200}});
+        break;
+    case '0':
+    case '1':
+    case '2':
+    case '-':
+        cas_cache_compare_begin(&fx.store);
+        if (step != '-') {
+            cas_cache_compare(&fx.store, "election/k/e", &id, (const char[]){step, '\0'});
+        }
+        cas_cache_compare_end(&fx.store);
+        break;
+    case 'D':
+        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_DONE, .record = &lease});
+        break;
+    case 'F':
+        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_FAILED, .reason = "failed"});
+        break;
+    default:
+        advance_ms(100);
+    }
+    advance_ms(1);
+}
+
+/*
+ * E is an export, G a read, and T the export's timeout. Parentheses enclose a poll. It finds a write that a renewal
+ * hides (H), a version of the record (the cache has 1), or no record (-). A call is then done (D) or fails (F).
+ */
+static void an_export_waits_for_a_later_poll_and_its_reads(void **state)
+{
+    static const struct {
+        const char *steps;
+        const char *history;
+        enum err err;
+    } rows[] = {
+        {"E()", "p0", EA_OK},
+        {"()E()", "p0", EA_OK},
+        {"(E)", "pp", EA_UNAVAILABLE},
+        {"(E)()", "pp0", EA_OK},
+        {"ET", "pp0", EA_UNAVAILABLE},
+        {"E(H)", "pr", EA_UNAVAILABLE},
+        {"E(H)()", "pr", EA_UNAVAILABLE},
+        {"E(H)F", "pr", EA_UNAVAILABLE},
+        {"E(H)D", "pr0", EA_OK},
+        {"E(0)", "p0", EA_OK},
+        {"E(1)", "p0", EA_OK},
+        {"E(2)", "pr", EA_UNAVAILABLE},
+        {"E(2)D", "pr0", EA_OK},
+        {"E(-)", "pr", EA_UNAVAILABLE},
+        {"EG(2)D", "prr", EA_UNAVAILABLE},
+        {"EG(2)DD", "prr10", EA_OK},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct mono poll_began = {0};
+        open_store();
+        fx.is_complete = true;
+        fx.timeout_ms = 100;
+        for (const char *step = rows[i].steps; *step != '\0'; step++) {
+            run_export_step(*step, &poll_began);
+        }
+        assert_string_equal(fx.history, rows[i].history);
+        close_store(); /* This rejects an export that is still waiting. */
+        assert_int_equal(fx.requests[0].err, rows[i].err);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_list_omits_an_expired_leader_before_a_read_confirms_the_expiry),
+        cmocka_unit_test(an_export_waits_for_a_later_poll_and_its_reads),
         cmocka_unit_test(a_call_that_starts_ahead_of_a_queued_renewal_is_marked),
         cmocka_unit_test(a_renewal_goes_ahead_of_reads_and_its_copies_share_a_write),
         cmocka_unit_test(a_conflict_that_returns_the_record_needs_no_read),
