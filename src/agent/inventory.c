@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
 #include "core/names.h"
+#include "jobs/view.h"
 #include "metrics/elections.h"
 #include "metrics/jobs.h"
 
@@ -213,6 +214,7 @@ static void on_page(struct election_request *request)
 
 static void request_page(struct loop *loop, struct loop_timer *timer)
 {
+    static const struct checkpoint_filter only_jobs = {.uses_value = job_is_listed};
     struct inventory *self = CONTAINER_OF(timer, struct inventory, timer);
     if (self->began.us == 0) {
         self->began = loop_now(loop);
@@ -224,6 +226,7 @@ static void request_page(struct loop *loop, struct loop_timer *timer)
     self->request = (struct election_request){
         .op = self->op,
         .kind = self->op == OP_LIST ? str_of(count_at(&self->pending_counts, self->kind)->kind) : STR(""),
+        .filter = &only_jobs,
         .after = str_of(self->after),
         .page_size = PAGE_SIZE,
         .start = loop_now(loop),

@@ -78,3 +78,9 @@ json_t *job_view(struct str kind, struct str election, struct str leader, const 
                               json_boolean(job_is_exhausted(record, has_leader, now)));
     return out;
 }
+
+bool job_is_listed(struct str checkpoint)
+{
+    struct job_record record;
+    return job_record_parse(checkpoint, &record) && !record.forgotten;
+}

@@ -1,6 +1,7 @@
 """A listing writes a checkpoint back to Redis unless every node has returned the same value.
 
-The tests list through /jobs, which reads every checkpoint once. A request for /metrics would start periodic listings.
+/checkpoints reads every checkpoint once, and /jobs reads those of jobs and those on which the nodes differ. A request for /metrics
+would start periodic listings.
 """
 from collections.abc import Callable
 
@@ -50,7 +51,7 @@ def test_a_listing_writes_only_to_repair_a_node(agents: Callable[..., Agent], se
     agent = start(agents, clock, {**settings, "REDIS_OPERATION_TIMEOUT": "10s"}, len(nodes))
     key, holders = store_everywhere(agent, clock, nodes)
     # On a busy machine, a node can reply too late to be compared.
-    clock.wait_for(lambda: not writes_back(agent, clock, "/jobs", key, holders), "a listing without a write")
+    clock.wait_for(lambda: not writes_back(agent, clock, "/checkpoints", key, holders), "a listing without a write")
     assert writes_back(agent, clock, PATH, key, holders)
     if len(holders) == 1:
         return
@@ -69,5 +70,5 @@ def test_a_listing_succeeds_and_writes_back_while_a_node_is_frozen(agents: Calla
     key, holders = store_everywhere(agent, clock, nodes)
     holders[2].pause()
     clock.wait_for(lambda: clock.call(agent.json, "GET", "/jobs")[0] == 200, "a listing from two nodes")
-    assert writes_back(agent, clock, "/jobs", key, holders[:2])
+    assert writes_back(agent, clock, "/checkpoints", key, holders[:2])
     holders[2].go_on()

@@ -46,6 +46,8 @@ store_redis_lib = static_library(
     'catalog/feed.c',
     'catalog/list.c',
     'catalog/names.c',
+    'catalog/slot_set.c',
+    'catalog/unused_rows.c',
     'conn/command.c',
     'conn/conn.c',
     'conn/errors.c',

@@ -84,5 +84,9 @@ struct mono feed_complete_until(const struct redis_server *server, struct mono s
 bool checkpoint_scan_page(struct redis_worker *worker, struct mono requested_at,
                           struct election_request *request);
 
+/* Returns the error message for a request that checkpoint_scan_page() has kept waiting until its deadline. */
+struct str checkpoint_scan_explain(const struct checkpoint_scan *scan, struct mono requested_at,
+                                   const struct election_request *request);
+
 /* Call this after the worker's connections have closed. `scan` may be NULL. */
 void checkpoint_scan_free(struct checkpoint_scan *scan);

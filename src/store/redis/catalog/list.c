@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
 #include "store/redis/catalog/catalog.h"
+#include "store/redis/catalog/unused_rows.h"
 #include "store/redis/events/pubsub.h"
 
 #define READS_MAX 256 /* the maximum number of concurrent reads for one list request */
@@ -180,26 +181,14 @@ static void checkpoint_done(struct election_request *request)
     }
 }
 
-/* Reads the checkpoints for the next page of names. Returns false if the names are not available yet. */
-static bool read_checkpoints(struct redis_list *list)
+static void read_used_rows(void *user, const bool *is_unused)
 {
+    struct redis_list *list = user;
     const struct election_request *request = list->request;
-    size_t wanted = (size_t)request->page_size + 1 - list->n_leaders;
-    list->names = (struct election_request){.kind = request->kind,
-                                            .prefix = request->prefix,
-                                            .is_complete = request->is_complete,
-                                            .export_began = request->export_began,
-                                            .after = list->after,
-                                            .page_size = (uint32_t)(wanted < READS_MAX ? wanted : READS_MAX),
-                                            .deadline = request->deadline,
-                                            .arena = request->arena};
-    if (!checkpoint_scan_page(list->worker, list->requested_at, &list->names)) {
-        return false;
-    }
     list->n_reads = list->names.list.n;
     list->reads = mem_zalloc((list->n_reads + 1) * sizeof *list->reads);
     /* Count one extra, so that the batch cannot finish while the loop is still submitting reads. */
-    list->pending_reads = (unsigned)list->n_reads + 1;
+    list->pending_reads = 1;
     for (size_t i = 0; i < list->n_reads; i++) {
         list->reads[i].request = (struct election_request){
             .op = OP_GET_CHECKPOINT,
@@ -214,11 +203,36 @@ static bool read_checkpoints(struct redis_list *list)
             .user = list,
             .worker = request->worker,
         };
-        list->submit(list->worker, &list->reads[i].request);
+        if (is_unused[i]) {
+            election_request_clear(&list->reads[i].request, EA_NOT_FOUND, STR(""));
+        } else {
+            list->pending_reads++;
+            list->submit(list->worker, &list->reads[i].request);
+        }
     }
     if (--list->pending_reads == 0) {
         collect_checkpoints(list);
     }
+}
+
+/* Reads the checkpoints for the next page of names. Returns false if the names are not available yet. */
+static bool read_checkpoints(struct redis_list *list)
+{
+    const struct election_request *request = list->request;
+    size_t wanted = (size_t)request->page_size + 1 - list->n_leaders;
+    list->names = (struct election_request){.kind = request->kind,
+                                            .prefix = request->prefix,
+                                            .is_complete = request->is_complete,
+                                            .export_began = request->export_began,
+                                            .filter = request->filter,
+                                            .after = list->after,
+                                            .page_size = (uint32_t)(wanted < READS_MAX ? wanted : READS_MAX),
+                                            .deadline = request->deadline,
+                                            .arena = request->arena};
+    if (!checkpoint_scan_page(list->worker, list->requested_at, &list->names)) {
+        return false;
+    }
+    unused_rows_find(list->worker, &list->names, read_used_rows, list);
     return true;
 }
 
@@ -275,8 +289,7 @@ static void advance(struct redis_list *list)
         fail(list, EA_UNAVAILABLE, STR("cannot list elections: too few Redis nodes are reachable"));
     } else if (!mono_before(loop_now(worker->loop), end)) {
         fail(list, EA_UNAVAILABLE,
-             checkpoints ? STR("still scanning Redis for checkpoints; retry in a few seconds, and check that "
-                               "the user may run SCAN")
+             checkpoints ? checkpoint_scan_explain(worker->checkpoints, list->requested_at, list->request)
                          : str_of(catalog_reason(catalog)));
     } else {
         list->next = worker->lists;

@@ -13,6 +13,12 @@
  */
 #define CHECKPOINT_REMOVED "\xfe"
 
+/*
+ * How long a read waits for the remaining nodes after a majority has replied. If that majority has recovered
+ * without them, they can have a newer value.
+ */
+#define CHECKPOINT_READ_LINGER_MS 250
+
 struct stored_checkpoint {
     /*
      * The fencing token of the leader that wrote the checkpoint, or 0 if there is no checkpoint. The value

@@ -17,12 +17,6 @@
 #include "store/redis/worker/broadcast.h"
 
 /*
- * How long a read waits for the remaining nodes after a majority has replied. If that majority has recovered
- * without them, they can have a newer value.
- */
-#define READ_LINGER_MS 250
-
-/*
  * The maximum amount by which a write changes the version number of the options. The step is random, so
  * that concurrent writes are unlikely to choose the same number.
  */
@@ -192,7 +186,7 @@ static void on_lease_read(struct election_request *lease)
         op->leader = arena_str(request->arena, lease->err == EA_OK ? lease->lease.leader : STR(""));
         const struct broadcast broadcast = {.group = op->group,
                                             .deadline = request->deadline,
-                                            .linger_ms = READ_LINGER_MS,
+                                            .linger_ms = CHECKPOINT_READ_LINGER_MS,
                                             .needs_intact_nodes = true,
                                             .reply = on_reply,
                                             .done = on_register_read,

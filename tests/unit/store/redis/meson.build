@@ -1,5 +1,6 @@
 foreach source : [
   'catalog/test_names.c',
+  'catalog/test_slot_set.c',
   'conn/test_lineage.c',
   'conn/test_sentinel.c',
   'conn/test_url.c',
