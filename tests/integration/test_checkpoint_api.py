@@ -82,7 +82,8 @@ def test_the_list_has_only_what_the_caller_may_observe(agents, tmp_path):
         call("root", "PUT", f"/elections/{name}/checkpoint", {"leader": "a", "value": "1"})
     for query in ("page_size=1", "kind=shop", "prefix=o", "complete=true"):
         assert call("shop", "GET", f"/checkpoints?{query}") == {
-            "checkpoints": [{"kind": "shop", "election": "orders", "leader": "a", "value": "1"}], "next_page_token": ""}
+            "checkpoints": [{"kind": "shop", "election": "orders", "leader": "a", "value": "1"}], "next_page_token": "",
+            "partial": True}
 
 
 @pytest.mark.parametrize("method, path, field", [

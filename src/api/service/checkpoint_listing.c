@@ -9,42 +9,69 @@
 #include "core/checkpoint_page.h"
 
 #define READ_SIZE 500
+/* No read begins after this time. With the 3 s that one can take, it is below the status page's timeout. */
+#define PAGE_MS 4000
 
 struct checkpoint_listing {
     struct api_call *call;
     struct listing_query query;
+    struct checkpoint_filter filter;
     struct election_request request;
     struct arena scratch; /* Holds one page of checkpoints from the store. Reset after each read. */
     struct loop_task next;
     size_t page_size;
-    struct str last; /* The page cursor of the last entry in `page`. */
+    struct str last; /* The page cursor of the last row that was used and that the caller may observe. */
     struct listing_page page;
 };
+
+static bool may_observe(const struct checkpoint_filter *filter, struct election_name name)
+{
+    const struct checkpoint_listing *listing = CONTAINER_OF(filter, const struct checkpoint_listing, filter);
+    return authorize_view(listing->call, name.kind, name.election);
+}
+
+/* Any number of deleted checkpoints, or of checkpoints that are not jobs, can precede the next entry. */
+static bool must_end_early(const struct api_call *call)
+{
+    int64_t took_us = mono_sub(loop_now(call->worker->loop), call->arrived);
+    return took_us >= PAGE_MS * INT64_C(1000) ||
+           !mono_before(mono_add_us(call->arrived, 2 * took_us), call->deadline);
+}
 
 /*
  * Adds the rows in `list` to the response. Returns true if the response is ready to send, or false if more
  * checkpoints must be read.
  *
- * The next page token contains an election's name. It is built from the last entry in the response, so it
- * reveals only an election that the caller has permission to observe.
+ * The next page token contains an election's name. It reveals only an election that the caller has permission
+ * to observe.
  */
 static bool add_rows(struct checkpoint_listing *listing, const struct election_list *list)
 {
     struct api_call *call = listing->call;
     struct listing_page *page = &listing->page;
+    const struct election_leader *last = NULL;
+    bool is_full = false;
     for (size_t i = 0; i < list->n; i++) {
         const struct election_leader *row = &list->leaders[i];
-        bool is_visible = checkpoint_page_row_has_data(row) && authorize_view(call, row->kind, row->election);
-        void *entry = is_visible ? listing->query.new_entry(call, row) : NULL;
-        if (entry == NULL) {
+        if (!authorize_view(call, row->kind, row->election)) {
             continue;
         }
-        if (page->n == listing->page_size) {
-            page->next_token = page_token_of(listing->last, call->arena);
-            return true;
+        void *entry = checkpoint_page_row_has_data(row) ? listing->query.new_entry(call, row) : NULL;
+        if (entry != NULL && page->n == listing->page_size) {
+            is_full = true;
+            break;
         }
-        page->entries[page->n++] = entry;
-        listing->last = checkpoint_page_cursor(row, call->arena);
+        if (entry != NULL) {
+            page->entries[page->n++] = entry;
+        }
+        last = row;
+    }
+    if (last != NULL) {
+        listing->last = checkpoint_page_cursor(last, call->arena);
+    }
+    if (is_full || (list->more && listing->last.n > 0 && must_end_early(call))) {
+        page->next_token = page_token_of(listing->last, call->arena);
+        return true;
     }
     return !list->more;
 }
@@ -113,6 +140,7 @@ void checkpoint_listing_start(struct api_call *call, const struct listing_query 
     struct checkpoint_listing *listing = arena_zalloc(call->arena, sizeof *listing);
     listing->call = call;
     listing->query = *query;
+    listing->filter = (struct checkpoint_filter){.uses_name = may_observe, .uses_value = query->uses_value};
     listing->next.run = take_page;
     listing->page_size = query->page_size > 0 ? (size_t)query->page_size : PAGE_SIZE_DEFAULT;
     listing->page.entries = arena_alloc(call->arena, listing->page_size * sizeof *listing->page.entries);
@@ -124,6 +152,7 @@ void checkpoint_listing_start(struct api_call *call, const struct listing_query 
                                   .prefix = query->prefix,
                                   .is_complete = query->is_complete,
                                   .export_began = mono_add_ms(call->arrived, -query->waited_ms),
+                                  .filter = &listing->filter,
                                   .after = after,
                                   .page_size = READ_SIZE,
                                   .arena = &listing->scratch,
@@ -154,6 +183,10 @@ static void respond(struct api_call *call, const struct listing_page *page)
     checkpoints.checkpoints = (PB(ListedCheckpoint) **)page->entries;
     checkpoints.n_checkpoints = page->n;
     checkpoints.next_page_token = call_text(call, page->next_token);
+    /* This depends only on the caller's rules. Reporting an omitted row would reveal its name through `prefix`. */
+    const PB(ListCheckpointsRequest) *in = (const void *)call->request;
+    checkpoints.partial = !authorize_view(call, in->kind[0] != '\0' ? str_of(in->kind) : STR("*"),
+                                          arena_format(call->arena, "%s*", in->prefix));
     call_respond(call, &checkpoints.base);
 }
 

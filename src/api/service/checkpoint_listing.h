@@ -1,6 +1,7 @@
 /*
- * Reads checkpoints from the store until a response page is full, for ListCheckpoints and ListJobs. It skips elections
- * that the caller has no permission to observe. All memory is in the call's arena, and the call's worker runs it.
+ * Reads checkpoints from the store until a response page is full or has taken too long, for ListCheckpoints and
+ * ListJobs. It skips elections that the caller has no permission to observe. All memory is in the call's arena, and
+ * the call's worker runs it.
  */
 #pragma once
 
@@ -20,6 +21,7 @@ struct listing_query {
     struct str prefix;
     bool is_complete;
     int32_t waited_ms;
+    bool (*uses_value)(struct str checkpoint); /* Optional. See struct checkpoint_filter. */
     /* Returns the message for a row, or NULL to omit the row. */
     void *(*new_entry)(const struct api_call *call, const struct election_leader *row);
     void (*respond)(struct api_call *call, const struct listing_page *page);

@@ -58,6 +58,7 @@ void jobs_list(struct api_call *call)
     const PB(ListJobsRequest) *in = (const void *)call->request;
     checkpoint_listing_start(call, &(struct listing_query){.page_size = in->page_size,
                                                            .page_token = str_of(in->page_token),
+                                                           .uses_value = job_is_listed,
                                                            .new_entry = new_job,
                                                            .respond = respond});
 }

@@ -21,6 +21,20 @@ const struct option options_checkpoints[] = {
 /* The bits of option_target.given, in the order of options_checkpoints. */
 enum { GIVEN_IF = 1, GIVEN_DRAIN = 2, GIVEN_TERM = 4, GIVEN_REPLACE = 8 };
 
+/* A table is still useful to its reader. A file must not pass for a backup, even if a script ignores the status. */
+static enum outcome report_partial(const struct invocation *invocation, json_t *rows)
+{
+    const struct str message = STR("incomplete list: the token does not cover all elections; use one that "
+                                   "does, or select those that it covers with --kind or a name");
+    if (invocation->global->output == OUTPUT_JSON) {
+        (void)output_error(EA_DENIED, message, OUTPUT_JSON);
+    } else {
+        checkpoints_print(rows, invocation->global->output, false);
+        (void)fflush(stdout);
+    }
+    return output_error(EA_DENIED, message, OUTPUT_TEXT);
+}
+
 static int list(const struct invocation *invocation)
 {
     bool has_verb = invocation->n_args > 0 && strcmp(invocation->args[0], "list") == 0;
@@ -38,6 +52,8 @@ static int list(const struct invocation *invocation)
     } else if (json_array_size(rows) == 0 && name != NULL) {
         outcome = checkpoints_fail(invocation, EA_NOT_FOUND,
                                    "no election, job or shard group named \"%s\" has a checkpoint", name);
+    } else if (name == NULL && checkpoints_are_partial(&session)) {
+        outcome = report_partial(invocation, rows);
     } else {
         checkpoints_print(rows, output, false);
     }

@@ -9,6 +9,9 @@
  */
 json_t *checkpoints_list(struct ctl_session *session, const char *kind, const char *name);
 
+/* Directly after a list, returns true if the caller's token does not cover all elections that it selects. */
+bool checkpoints_are_partial(const struct ctl_session *session);
+
 /*
  * Opens the session, and lists. Unlike checkpoints_list(), it fails if the store does not exist, and it creates none.
  * The session then has the given access.
