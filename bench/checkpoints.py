@@ -1,23 +1,28 @@
 #!/usr/bin/python3
 """Measures `electctl checkpoints`: an import into an empty store, and an export that must return the same values.
 
+It then measures `electctl jobs` and `electctl pause --all`, which find no work among those checkpoints. The CPU time in
+parentheses is the total of electctl, the agent and the store's servers.
+
 PostgreSQL and the embedded store sync to disk, and Redis has the shipped settings. The embedded store gets ten times as many
-checkpoints. Exits with status 1 if a time on another store exceeds 30 s.
+checkpoints. Exits with status 1 if a time on another store exceeds 30 s, or 5 s for the pause.
 """
 import argparse
 import contextlib
 import json
+import os
 import pathlib
 import subprocess
 import sys
 import tempfile
 import time
+import typing
 
 import common  # before the harness, which it finds
 from harness.postgres import Postgres
 from harness.program import BUILD
 
-LIMIT_S = 30
+LIMITS_S = {"import": 30, "export": 30, "jobs": 30, "pause": 5}
 CASES = [("postgresql", "--store"), ("postgresql", "--host"), ("redis", "--store"), ("redis", "--host"), ("embedded", "--host")]
 
 
@@ -40,33 +45,56 @@ def start(store: str, route: str, directory: pathlib.Path, stack: contextlib.Exi
     return str(agent.start().url)
 
 
-def electctl(*words: str, stdin: str = "") -> tuple[float, str]:
-    began = time.monotonic()
-    output = subprocess.check_output([str(BUILD / "electctl"), "checkpoints", *words], input=stdin, text=True, timeout=600)
-    return time.monotonic() - began, output
+def cpu_s(pid: int) -> float:
+    """Returns the CPU time of a process's descendants, including those that have exited."""
+    def total(child: str) -> float:
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            fields = pathlib.Path(f"/proc/{child}/stat").read_text().rpartition(")")[2].split()
+            return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK") + cpu_s(int(child))
+        return 0
+
+    return sum(total(child) for path in pathlib.Path(f"/proc/{pid}/task").glob("*/children") for child in path.read_text().split())
 
 
-def measure(count: int, *target: str) -> tuple[float, float]:
+class Cost(typing.NamedTuple):
+    elapsed_s: float
+    cpu_s: float
+
+
+def electctl(*words: str, stdin: str = "") -> tuple[Cost, str]:
+    def used_s() -> float:
+        return cpu_s(os.getpid()) + os.times().children_user + os.times().children_system
+
+    began, before_s = time.monotonic(), used_s()
+    done = subprocess.run([str(BUILD / "electctl"), *words], input=stdin, capture_output=True, text=True, timeout=600, check=False)
+    assert done.returncode == 0, done.stderr
+    return Cost(time.monotonic() - began, used_s() - before_s), done.stdout
+
+
+def measure(count: int, *target: str) -> dict[str, Cost]:
     values = {f"tenant-{i:06}": f"offset={i}" for i in range(count)}
     file = json.dumps({"checkpoints": [{"election": name, "value": value} for name, value in values.items()]})
-    import_s, _ = electctl("import", "-", *target, stdin=file)
-    export_s, output = electctl("-o", "json", *target)
+    costs = {"import": electctl("checkpoints", "import", "-", *target, stdin=file)[0]}
+    costs["export"], output = electctl("checkpoints", "-o", "json", *target)
     assert {row["election"]: row["value"] for row in json.loads(output)["checkpoints"]} == values
-    return import_s, export_s
+    return costs | {"jobs": electctl("jobs", *target)[0], "pause": electctl("pause", "--all", *target, "--", "true")[0]}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--count", type=int, default=10000)
+    parser.add_argument("--only", choices=sorted({store for store, _ in CASES}))
     options = parser.parse_args()
     is_slow = False
-    print(f"{'store':12} {'route':8} {'checkpoints':>12} {'import, s':>10} {'export, s':>10}")
+    print(f"{'store':12} {'route':8} {'checkpoints':>12}", *(f"{name + ', s (CPU)':>16}" for name in LIMITS_S))
     for store, route in CASES:
+        if options.only not in (None, store):
+            continue
         count = options.count * (10 if store == "embedded" else 1)
         with tempfile.TemporaryDirectory() as tmp, contextlib.ExitStack() as stack:
-            import_s, export_s = measure(count, route, start(store, route, pathlib.Path(tmp), stack))
-        print(f"{store:12} {route:8} {count:12} {import_s:10.1f} {export_s:10.1f}", flush=True)
-        is_slow |= store != "embedded" and max(import_s, export_s) > LIMIT_S
+            costs = measure(count, route, start(store, route, pathlib.Path(tmp), stack))
+        print(f"{store:12} {route:8} {count:12}", *(f"{cost.elapsed_s:.2f} ({cost.cpu_s:.2f})".rjust(16) for cost in costs.values()), flush=True)
+        is_slow |= store != "embedded" and any(costs[name].elapsed_s > limit_s for name, limit_s in LIMITS_S.items())
     sys.exit(is_slow)
 
 

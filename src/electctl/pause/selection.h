@@ -19,9 +19,10 @@ struct pause_selection {
  * Blocks on the session, and returns a new object that maps "KIND/ELECTION" to a target: {"kind", "election",
  * "leader", "is_job", "is_command", "is_named"}. On failure, returns NULL and leaves the error in session->response.
  * `checks_names` adds the named elections that are vacant. A selection that may be mistyped then causes a warning or
- * the error EA_NOT_FOUND.
+ * the error EA_NOT_FOUND. The leaders are listed before the jobs, and `leaders_at` is set to the time in between.
  */
-json_t *pause_select(struct ctl_session *session, const struct pause_selection *selection, bool checks_names);
+json_t *pause_select(struct ctl_session *session, const struct pause_selection *selection, bool checks_names,
+                     struct mono *leaders_at);
 
 /* Whether the lease in this row of leaders_list() is selected by --all, and lets work run. */
 bool pause_select_is_work(const struct pause_selection *selection, const json_t *row);
