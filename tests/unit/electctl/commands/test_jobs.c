@@ -659,6 +659,7 @@ static void shortening_a_pause_is_reported(void **state)
 }
 
 #define SUCCESS(members) "GET */checkpoint -> 200 {'value':'{" TEXT(invoked_at, T(08)) members "}'}"
+#define HOST             "," TEXT(host, "h") "," TEXT(candidate, "h.1")
 #define DUE              "," KEY(job) "{" TEXT(due_at, T(23)) "}"
 
 static void an_old_or_incomplete_record_has_a_state(void **state)
@@ -666,10 +667,10 @@ static void an_old_or_incomplete_record_has_a_state(void **state)
     static const struct script_row rows[] = {
         {"jobs show j", {IDLE, SUCCESS(""), NO_JOBS}, 1, "*no such job*"},
         {"jobs show j",
-         {IDLE, SUCCESS("," TEXT(finished_at, "2024-10-04T09:00:00Z"))},
+         {IDLE, SUCCESS("," TEXT(finished_at, "2024-10-04T09:00:00Z") HOST)},
          0,
          "*state ok\nlast success*"},
-        {"jobs show j -o json", {LED, SUCCESS("," TEXT(finished_at, T(09)))}, 0, "*'state':'running'*"},
+        {"jobs show j -o json", {LED, SUCCESS("," TEXT(finished_at, T(09)) HOST)}, 0, "*'state':'running'*"},
         {"jobs show j", {IDLE, SUCCESS("," TEXT(finished_at, T(11)) DUE)}, 0, "*state ok\n*"},
         {"jobs show j", {IDLE, SUCCESS("," TEXT(finished_at, T(12)) DUE)}, 0, "*state overdue\n*"},
         {"jobs show j", {IDLE, RECORD(ATTEMPT("running", 10))}, 0, "*state running\n*"},
