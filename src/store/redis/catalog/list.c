@@ -41,6 +41,7 @@ struct redis_list {
     size_t n_reads;
     /* For OP_LIST_CHECKPOINTS: names.list holds the elections whose checkpoints are being read. */
     struct election_request names;
+    bool is_scan_late; /* An export has spent over half of its time waiting for the names. */
 };
 
 static void fail(struct redis_list *list, enum err err, struct str reason)
@@ -162,7 +163,11 @@ static void collect_checkpoints(struct redis_list *list)
         }
     }
     mem_free(list->reads);
-    if (list->err != EA_OK) {
+    if (list->err == EA_UNAVAILABLE && list->is_scan_late) {
+        /* The reads may only have lacked time. electctl retries after this error, and the names are then ready. */
+        fail(list, list->err,
+             checkpoint_scan_explain(list->worker->checkpoints, list->requested_at, list->request));
+    } else if (list->err != EA_OK) {
         fail(list, list->err, list->reason);
     } else if (names->more && list->n_leaders <= list->request->page_size) {
         list->after = checkpoint_page_cursor(&names->leaders[names->n - 1], list->request->arena);
@@ -311,6 +316,9 @@ static void stop_waiting(struct redis_list *list)
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_list *list = CONTAINER_OF(timer, struct redis_list, timer);
+    struct mono now = loop_now(loop);
+    list->is_scan_late = list->request->is_complete &&
+                         mono_sub(now, list->requested_at) > mono_sub(list->request->deadline, now);
     stop_waiting(list);
     advance(list);
 }
