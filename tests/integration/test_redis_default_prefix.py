@@ -57,20 +57,18 @@ def single(servers: Servers) -> Deployment:  # noqa: F811
     return deployment
 
 
-@pytest.mark.parametrize("layout", ["auto", "flat", "kind"])
-def test_the_default_store_is_not_created_beside_the_other(deployment: Deployment, agents: Agents, layout: str) -> None:
-    options = "--redis-layout", layout
-    assert deployment.run_job(*OTHER, *options)[:2] == (YES, "ran\n")
-    status, out, err = deployment.run_job(*options)
+def test_the_default_store_is_not_created_beside_the_other(deployment: Deployment, agents: Agents) -> None:
+    assert deployment.run_job(*OTHER)[:2] == (YES, "ran\n")
+    status, out, err = deployment.run_job()
     assert (status, out) == (REJECTED, "") and NOT_CREATED in err and "set --key-prefix to election.ela" in err, err
-    agent = agents(DRIVER=None, STORE=deployment.url, REDIS_MODE=deployment.mode, REDIS_KEY_LAYOUT=layout).spawn()
+    agent = agents(DRIVER=None, STORE=deployment.url, REDIS_MODE=deployment.mode).spawn()
     agent.wait_for(lambda: says(agent, NOT_CREATED, "set key_prefix to election.ela") and agent.is_listening(), "the error")
     assert not campaign(agent, "job", "a", LONG)[1].get("elected") and not agent.ready()
     assert deployment.default_keys() == []
 
-    assert deployment.run_job(*OTHER, *options)[:2] == (YES, "")
-    assert deployment.run_job("--key-prefix", "ela", *options)[:2] == (YES, "ran\n")
-    assert deployment.run_job(*options)[:2] == (YES, "")
+    assert deployment.run_job(*OTHER)[:2] == (YES, "")
+    assert deployment.run_job("--key-prefix", "ela")[:2] == (YES, "ran\n")
+    assert deployment.run_job()[:2] == (YES, "")
     agent.wait_for(lambda: campaign(agent, "job", "a", LONG)[1].get("elected"), "the agent to join the new store", 30)
 
 
@@ -80,13 +78,12 @@ def test_no_other_command_creates_the_default_store(single: Deployment, agents: 
     for command in "elect handover job a 10s", "jobs pause backup --for 1h", "control set-status standby", "checkpoints set feed 1":
         status, _, err = single.electctl(*command.split())
         assert status != YES and (NOT_CREATED in err or "store not found" in err), (command, err)
-    for layout in "auto", "flat", "kind":
-        for command in "jobs", "elect leaders", "doctor":
-            single.electctl(*command.split(), "--redis-layout", layout)
-        monitor = agents(layout, STORE=single.url, REDIS_KEY_LAYOUT=layout).as_monitor().spawn()
-        monitor.wait_for(lambda: says(monitor, NOT_CREATED) or says(monitor, "store is empty"), "the monitor's report")
-        monitor.stop()
-        assert single.default_keys() == [], layout
+    for command in "jobs", "elect leaders", "doctor":
+        single.electctl(*command.split())
+    monitor = agents(STORE=single.url).as_monitor().spawn()
+    monitor.wait_for(lambda: says(monitor, "store is empty"), "the monitor's report")
+    monitor.stop()
+    assert single.default_keys() == []
 
 
 @pytest.mark.repetition
@@ -145,12 +142,11 @@ def test_a_quorum_is_checked_without_its_first_server(servers: Servers) -> None:
     assert quorum.run_job()[0] == REJECTED and quorum.default_keys() == []
 
 
-def test_a_user_with_only_its_own_keys_is_denied_once(single: Deployment) -> None:
-    [node] = single.nodes
+def test_other_keys_that_end_like_the_prefix_are_ignored(servers: Servers) -> None:  # noqa: F811
+    [node] = servers(1)
     allow(node, "+zrem")
-    limited = single._replace(url=single.url.replace("//", "//ela:pw@"))
-    for out in "ran\n", "", "":
-        status, actual, err = limited.run_job()
-        assert (status, actual) == (YES, out) and "NOPERM" not in err, err
-    entries = [dict(zip(entry[::2], entry[1::2])) for entry in node.call("ACL", "LOG")]
-    assert [entry["count"] for entry in entries if entry["object"].startswith("election.ela/")] == [1]
+    for key in "venezuela/default/a", "staging.ela/info/node", "elastic/ela/a":
+        node.call("SET", key, "1")
+    assert Deployment([node], node.url.replace("//", "//ela:pw@")).run_job()[:2] == (YES, "ran\n")
+    assert node.call("HGET", "ela/info/node", "layout") == "flat"
+    assert "election.ela" not in str(node.call("ACL", "LOG"))

@@ -363,11 +363,9 @@ static void find_layout(struct redis_store *self)
     /*
      * In two configurations, the workers start without first reading the key layout from Redis: REDIS_KIND,
      * and REDIS_FLAT outside cluster mode. With REDIS_FLAT, each connection's handshake still rejects a
-     * server that is set up for `redis.key_layout: kind`. The default key prefix needs the probe,
-     * which decides whether the store may be created.
+     * server that is set up for `redis.key_layout: kind`.
      */
-    if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER &&
-         !self->redis.has_default_prefix) ||
+    if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER) ||
         self->redis.layout == REDIS_KIND) {
         deployment_set_layout(&self->deployment, self->redis.layout);
         for (unsigned i = 0; i < self->n_workers; i++) {

@@ -7,8 +7,8 @@
  * the copy in another primary's record is used (primary_record.c). The probe runs on worker 0, with temporary
  * connections. A read-only store polls an empty deployment until another process stores the layout.
  *
- * Storing the layout creates the store. A process with the default key prefix does not do that if the servers
- * have a store with REDIS_SCHEMA_PREFIX. It polls instead, until another process creates or restores its store.
+ * Storing the layout creates the store. A process with the default key prefix does not do that if the scan finds only
+ * a store with REDIS_SCHEMA_PREFIX. It polls instead, until another process creates or restores its store.
  */
 #include <string.h>
 
@@ -56,8 +56,7 @@ struct redis_layout_probe {
     void (*on_layout)(struct redis_store *store, enum redis_layout layout);
     struct probed_server *servers;
     enum layout_value values[REDIS_NODES_MAX];
-    bool has_checked_prefix[REDIS_NODES_MAX];
-    bool found_other_store; /* a node has a store with REDIS_SCHEMA_PREFIX */
+    bool found_other_store; /* the scan has found a store with REDIS_SCHEMA_PREFIX */
     bool withholds_layout;  /* for that reason, this store is not created */
     bool scanning;
     /* the number of nodes that replied "flat leases": a process with the flat layout set them up */
@@ -230,61 +229,6 @@ static void handle_rejection(struct probed_server *server, struct str error)
     }
 }
 
-static void set_value(struct probed_server *server, enum layout_value value)
-{
-    server->failed = false;
-    report_rejection(server, NULL, NULL);
-    server->probe->values[server->node] = value;
-}
-
-static enum err on_other_store_reply(void *user, const struct resp_value *value)
-{
-    struct probed_server *server = user;
-    struct redis_layout_probe *probe = server->probe;
-    server->pending = false;
-    if (value == NULL) {
-        return EA_OK;
-    }
-    /* A user whose ACL excludes the other store's keys cannot have been using that store. */
-    if (value->type == RESP_ERROR && !redis_error_is(redis_error_of(value->str), "NOPERM")) {
-        handle_rejection(server, value->str);
-    } else if (value->type != RESP_STRING && value->type != RESP_ERROR) {
-        return EA_PROTOCOL;
-    } else {
-        probe->has_checked_prefix[server->node] = true;
-        probe->found_other_store |= value->type == RESP_STRING && layout_parse(value->str) != LAYOUT_NONE;
-        set_value(server, LAYOUT_NONE);
-    }
-    schedule_evaluation(probe);
-    return EA_OK;
-}
-
-/*
- * Reads the other store's layout, whose key is on the same server in every mode. Until the reply arrives, the node
- * does not count as empty.
- */
-static void check_other_store(struct probed_server *server)
-{
-    const struct redis_deployment *deployment = &server->probe->store->deployment;
-    struct redis_keys keys = deployment->keys;
-    char key[REDIS_KEY_BYTES_MAX];
-    keys.prefix = STR(REDIS_SCHEMA_PREFIX);
-    size_t n = redis_key_write_node(&keys, deployment_slot_tag(deployment, 0), key);
-    server->pending = true;
-    redis_command(
-        &server->conn,
-        RESP_ARGV(STR("EVAL"), redis_script_source(REDIS_SCRIPT_LAYOUT), STR("1"), str_from(key, n), STR("")),
-        on_other_store_reply, server);
-    conn_flush(&server->conn);
-}
-
-static bool must_check_prefix(const struct probed_server *server)
-{
-    const struct redis_layout_probe *probe = server->probe;
-    bool may_create = !waits_for_layout(probe) || probe->store->redis.layout != REDIS_AUTO;
-    return probe->store->redis.has_default_prefix && may_create && !probe->has_checked_prefix[server->node];
-}
-
 static enum err on_layout_reply(void *user, const struct resp_value *value)
 {
     struct probed_server *server = user;
@@ -297,11 +241,11 @@ static enum err on_layout_reply(void *user, const struct resp_value *value)
         handle_rejection(server, value->str);
     } else if (value->type != RESP_STRING) {
         return EA_PROTOCOL;
-    } else if (layout_parse(value->str) == LAYOUT_NONE && must_check_prefix(server)) {
-        check_other_store(server);
     } else {
+        server->failed = false;
+        report_rejection(server, NULL, NULL);
         probe->n_flat_nodes += str_eq(value->str, STR("flat leases"));
-        set_value(server, layout_parse(value->str));
+        probe->values[server->node] = layout_parse(value->str);
     }
     schedule_evaluation(probe);
     return EA_OK;
@@ -328,7 +272,12 @@ static unsigned next_scan_count(struct redis_scan *scan)
 static void on_key(struct redis_scan *scan, struct str key)
 {
     struct redis_layout_probe *probe = CONTAINER_OF(scan, struct probed_server, scan)->probe;
-    size_t prefix = probe->store->deployment.keys.prefix.n + 1;
+    struct str own = probe->store->deployment.keys.prefix;
+    size_t prefix = own.n + 1;
+    if (!str_starts(key, own) || key.n < prefix || key.p[own.n] != '/') {
+        probe->found_other_store |= str_starts(key, STR(REDIS_SCHEMA_PREFIX "/"));
+        return;
+    }
     probe->found_key = true;
     probe->found_foreign_key |= key.n > prefix && layout_is_foreign(str_from(key.p + prefix, key.n - prefix));
 }
@@ -348,8 +297,12 @@ static void scan_keys(struct probed_server *server)
 {
     server->scan = (struct redis_scan){
         .conn = &server->conn, .next_count = next_scan_count, .on_key = on_key, .done = on_scan_done};
+    const struct redis_store *store = server->probe->store;
+    /* The wider pattern matches REDIS_SCHEMA_PREFIX too. Reading a key of that store could violate the user's ACL. */
+    size_t n = store->redis.has_default_prefix && !waits_for_layout(server->probe) ? 1 : 0;
+    server->scan.pattern[0] = '*';
     server->scan.pattern_bytes =
-        redis_key_write_prefix_pattern(&server->probe->store->deployment.keys, server->scan.pattern);
+        n + redis_key_write_prefix_pattern(&store->deployment.keys, server->scan.pattern + n);
     server->pending = true;
     redis_scan_start(&server->scan);
 }
@@ -473,10 +426,6 @@ static bool is_scan_complete(const struct redis_layout_probe *probe)
 
 static enum layout_value layout_for_new_deployment(const struct redis_layout_probe *probe)
 {
-    /* Any key shows that the store exists, even if the shard with its layout has lost its data. */
-    if (probe->found_other_store && !probe->found_key) {
-        return probe->scanning && is_scan_complete(probe) ? LAYOUT_NONE : LAYOUT_UNKNOWN;
-    }
     if (probe->store->redis.layout == REDIS_FLAT) {
         return LAYOUT_FLAT;
     }
@@ -486,8 +435,9 @@ static enum layout_value layout_for_new_deployment(const struct redis_layout_pro
     if (!probe->scanning || !is_scan_complete(probe)) {
         return LAYOUT_UNKNOWN;
     }
-    /* Early releases stored elections in a cluster without a layout. */
-    return waits_for_layout(probe) && !probe->found_key ? LAYOUT_NONE : LAYOUT_FLAT;
+    /* Early releases stored elections in a cluster without a layout, and a shard can have lost it. */
+    return (waits_for_layout(probe) || probe->found_other_store) && !probe->found_key ? LAYOUT_NONE
+                                                                                      : LAYOUT_FLAT;
 }
 
 static void send_commands(struct redis_layout_probe *probe, const struct layout_decision *decision)
