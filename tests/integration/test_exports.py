@@ -81,16 +81,34 @@ def test_a_second_agent_behind_a_pooler(pooled: list[Agent], tmp_path: pathlib.P
     check_commands_see_the_writes_of(pooled[0], pooled[1], tmp_path)
 
 
-def test_writes_that_renewals_have_hidden_from_the_feed(pooled: list[Agent]) -> None:
-    """The second agent must read each row, which takes many batches. The export has two pages."""
-    first, second = pooled
-    names = [f"e{i}" for i in range(1100)]
+def hide_writes(first: Agent, second: Agent, names: list[str]) -> None:
+    """The second agent must then read each row, which takes many batches."""
     second.pause()
     elect_all(first, names, LONG)
     pipeline(first, [("PUT", f"/elections/default/{name}/checkpoint", {"leader": "a", "value": "1"}) for name in names])
     pipeline(first, [("PATCH", f"/election/{name}", {"leader": "a", "term": LONG}) for name in names])
     second.go_on()
-    assert exported(second) == dict.fromkeys(names, "1")
+
+
+def test_writes_that_renewals_have_hidden_from_the_feed(pooled: list[Agent]) -> None:
+    names = [f"e{i}" for i in range(1100)]  # two pages
+    hide_writes(pooled[0], pooled[1], names)
+    assert exported(pooled[1]) == dict.fromkeys(names, "1")
+
+
+@pytest.mark.thorough
+@pytest.mark.timed
+def test_an_export_waits_for_reads_that_outlast_a_request(request: pytest.FixtureRequest, agents: Agents) -> None:
+    database = postgres_for(request)
+    pooler = PgBouncer(database)
+    request.addfinalizer(pooler.stop)
+    names = [f"e{i}" for i in range(5000)]
+    with SlowLink(pooler.start().port) as link:
+        first = agents("first", **on_store(database.url()), **PATIENT).start()
+        second = agents("second", **on_store(link.reroute(pooler.url())), REDIS_OPERATION_TIMEOUT="3s").start()
+        link.round_trip_s = 0.1
+        hide_writes(first, second, names)
+        assert exported(second) == dict.fromkeys(names, "1")
 
 
 def test_an_export_fails_while_the_database_is_silent(request: pytest.FixtureRequest, agents: Agents) -> None:
@@ -204,8 +222,10 @@ def test_a_migrating_slot_delays_only_exports(growing_cluster: tuple[Agent, Serv
     clock.wait_for(lambda: clock.call(agent.json, "GET", "/jobs")[0] == 200, "a list of jobs")
     status, body = clock.call(agent.json, "GET", "/checkpoints?complete=true&waited=5000")
     assert status == 412 and "slot is migrating" in body["message"], body
+    code, _, err = Electctl(agent).run("checkpoints", "set", "stays", "2", "--term=15s", advance=20)
+    assert code == YES, err
     move_slot([old, new], slot, old, new)
-    assert first_export(agent) == {"moved": "1", "stays": "1"}
+    assert first_export(agent) == {"moved": "1", "stays": "2"}
 
 
 # --- the manual ---

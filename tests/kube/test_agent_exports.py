@@ -7,6 +7,7 @@ from harness import checkpoints
 from harness.electctl import UNREACHABLE, Electctl
 from harness.program import wait_for
 from lease_agents import agents, pair  # noqa: F401
+from test_agent_leases import edit
 from test_exports import check_commands_see_the_writes_of, exported
 
 
@@ -45,3 +46,13 @@ def test_a_slow_list_of_leases_delays_only_the_export(agents, kube):  # noqa: F8
     assert agent.json("GET", "/elections")[0] == agent.json("GET", "/jobs")[0] == 200
     barrier.wait()
     assert exported(agent) == {"a": "1"}
+
+
+def test_an_export_fails_if_a_lease_with_a_checkpoint_is_invalid(agents, kube):  # noqa: F811
+    checkpoints.store(agents(kube).start(), {"default/a": "1", "default/job": "1"})
+    edit(kube, holderIdentity="x" * 300)
+    agent = agents(kube, REDIS_OPERATION_TIMEOUT="1s").start()
+    code, out, err = Electctl(agent).run("checkpoints")
+    assert (code, out) == (UNREACHABLE, "") and 'Lease "job"' in err, err
+    kube.remove("Lease", "job")
+    wait_for(lambda: Electctl(agent).run("checkpoints")[1].split()[-1:] == ["1"], "an export", 30)

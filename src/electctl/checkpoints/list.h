@@ -19,6 +19,13 @@ bool checkpoints_are_partial(const struct ctl_session *session);
 json_t *checkpoints_open(struct ctl_session *session, const struct invocation *invocation,
                          enum direct_access access, const char *kind, const char *name);
 
+/*
+ * Like checkpoints_open() for a change. If the election has a checkpoint, it is the only row. That needs no list, which
+ * can be slow, and fails while a Redis Cluster moves any slot.
+ */
+json_t *checkpoints_open_election(struct ctl_session *session, const struct invocation *invocation,
+                                  const char *election);
+
 /* Prints the rows as a table, or as the JSON that file.h parses. */
 void checkpoints_print(json_t *rows, enum output output, bool shows_job_records);
 

@@ -108,8 +108,7 @@ int checkpoints_set(const struct invocation *invocation)
                                      count - 1);
     }
     struct ctl_session session;
-    json_t *rows =
-        checkpoints_open(&session, invocation, DIRECT_CHANGE_ALL, invocation->global->kind, election);
+    json_t *rows = checkpoints_open_election(&session, invocation, election);
     const json_t *first = json_array_get(rows, 0); /* An election sorts before the shards of its name. */
     int status;
     if (rows == NULL) {

@@ -15,12 +15,17 @@ static bool on_item(struct kube_list *list, json_t *object)
     struct kube_lease lease;
     struct election_id id;
     struct error error = ERROR_NONE;
-    if (kube_lease_decode(&lease, object, &error) == EA_OK) { /* The watch skips the others too. */
+    const json_t *meta = json_object_get(object, "metadata");
+    if (kube_lease_decode(&lease, object, &error) == EA_OK) {
         bool is_named =
             lease_name_read(str_of(lease.name), kube_lease_annotation(&lease, LEASE_KIND_ANNOTATION),
                             kube_lease_annotation(&lease, LEASE_ELECTION_ANNOTATION), &id);
         cas_cache_compare(&store->cas, lease.name, is_named ? &id : NULL, lease.version);
         kube_lease_fini(&lease);
+    } else if (json_object_get(json_object_get(meta, "annotations"), LEASE_CHECKPOINT_ANNOTATION) != NULL) {
+        (void)error_set(&list->error, EA_PROTOCOL, "cannot read the checkpoint in Lease \"%.*s\": %s",
+                        STR_ARG(str_of(json_string_value(json_object_get(meta, "name")))), error.text);
+        return false;
     }
     return true;
 }

@@ -3,6 +3,7 @@
  * began after that time, and then the reads of the entries that the poll has shown to be stale.
  */
 #include "base/mem.h"
+#include "core/checkpoint_page.h"
 #include "store/record/internal.h"
 
 /* Returns the time before which the cache has every write. */
@@ -49,6 +50,10 @@ static void resume(struct loop *loop, struct loop_timer *timer)
     list_remove(&job->catch_up_link);
     if (mono_before(loop_now(loop), job->request->deadline)) {
         cas_list(store, job);
+    } else if (!mono_before(store->polled_at, job->request->start)) { /* The store responds. */
+        cas_reject(job, EA_UNAVAILABLE,
+                   STR("still " CHECKPOINT_SCAN_TEXT
+                       " the changed elections for checkpoints; retry in a few seconds"));
     } else {
         cas_reject(job, EA_UNAVAILABLE, str_of(store->backend->poll(store)));
     }

@@ -6,7 +6,7 @@
 #define RECORD                                                                                             \
     "200 "                                                                                                 \
     "{'value':'{\\'invoked_at\\':\\'2020-01-01T00:00:00.000Z\\',\\'finished_at\\':\\'2020-01-01T00:00:01." \
-    "000Z\\'}'}"
+    "000Z\\',\\'host\\':\\'h\\',\\'candidate\\':\\'h.1\\'}'}"
 #define PAGE(election, next) \
     "200 {'leaders':[{'election':'" election "','name':'n','token':'7'}],'next_page_token':'" next "'}"
 
