@@ -120,7 +120,8 @@ bool job_record_parse(struct str text, struct job_record *out)
     bool succeeded = invoked.us != 0 && finished.us != 0;
     out->due = get_time(job, "due_at");
     /* The first format has only the success. Other values with these times belong to an application. */
-    bool names_host = json_object_get(root, "host") != NULL && json_object_get(root, "candidate") != NULL;
+    bool names_host =
+        json_is_string(json_object_get(root, "host")) && json_is_string(json_object_get(root, "candidate"));
     bool is_job = out->due.us != 0 || (succeeded && names_host);
     if (is_job && succeeded) {
         out->success.invoked = invoked;

@@ -76,6 +76,7 @@ def test_doctor_reports_the_postgres_connection(server: Postgres, tmp_path: Path
     ("127.0.0.1", "ssl=true&sslmode=require", "other-ca.crt", None),
     ("127.0.0.1", "sslrootcert={}/other-ca.crt", "ca.crt", "certificate verify failed"),
     ("localhost", "sslrootcert={}/ca.crt", "ca.crt", "does not match host name"),
+    ("", "sslrootcert={}/ca.crt", "ca.crt", "host name must be specified"),
     ("localhost", "sslrootcert={}/ca.crt&sslmode=verify-ca", "other-ca.crt", None),
 ])
 def test_the_server_is_verified_unless_the_url_has_an_sslmode(

@@ -216,7 +216,7 @@ def test_an_unacknowledged_write_does_not_stop_the_start(agent, change, value):
     journal.write_bytes(change(journal.read_bytes()))
     assert read(agent.start(), "feed") == value
     agent.stop()
-    assert bool(says(agent, "skipping an interrupted write", "default/feed")) == (change is tear)
+    assert bool(says(agent, "skipping an incomplete last line", "default/feed")) == (change is tear)
     assert not warnings(agent)
     assert read(agent.start(), "feed") == value
 
@@ -224,8 +224,9 @@ def test_an_unacknowledged_write_does_not_stop_the_start(agent, change, value):
 @pytest.mark.parametrize("end, change, value", [
     ("kill", lambda text: text.replace(b"offset=1", b"offset=7"), "offset=2"),
     ("kill", lambda text: text.replace(b"offset=2", b"offset=7"), "offset=1"),
-    ("stop", lambda text: text[:-3], "offset=1"),
-], ids=["first line", "last line", "truncated file"])
+    ("kill", lambda text: text.replace(b"set=2\n", bytes(6)), "offset=1"),
+    ("stop", lambda text: text[:text.index(b"set=2")], "offset=1"),
+], ids=["first line", "last line", "zeros", "truncated file"])
 def test_a_damaged_line_stops_the_start_until_it_is_deleted(agent, end, change, value):
     journal = with_checkpoints(agent, "offset=1", "offset=2")
     getattr(agent, end)()
@@ -241,8 +242,8 @@ def test_a_damaged_line_stops_the_start_until_it_is_deleted(agent, end, change, 
 
 
 def test_a_power_failure_during_a_long_write_does_not_stop_the_start(on_disk, disk):
+    agent = on_disk()
     for seed in range(8):
-        agent = on_disk()
         assert campaign(agent, "feed", "a", TERM)[0] == write(agent, "feed", str(seed))[0] == 200
         disk.hang.touch()
         with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -250,9 +251,13 @@ def test_a_power_failure_during_a_long_write_does_not_stop_the_start(on_disk, di
             wait_for(lambda: b"%25" * 1000 in (disk.root / "db/leases.options").read_bytes(), "the unsynced write")
             agent.kill()
         disk.lose_power(random.Random(seed))
-        agent = on_disk()
-        assert read(agent, "feed") in (str(seed), "%" * 1000)
-        agent.stop()
+        journal = disk.root / "db/leases.options"
+        saved = journal.rename(disk.root / "saved")
+        journal.mkdir()
+        assert agent.spawn().ended() == 74  # A failed start must not hide the power failure from the next one.
+        journal.rmdir()
+        saved.rename(journal)
+        assert read(agent.start(), "feed") in (str(seed), "%" * 1000)
 
 
 @pytest.mark.timed

@@ -306,13 +306,17 @@ void journal_for_each_entry(struct str text, void (*visit)(void *arg, const stru
 
 /* --- damage --- */
 
+struct line_range {
+    size_t offset;
+    size_t n;
+};
+
 struct damage_check {
     const char *path;
     enum journal_ending ending;
-    size_t offset;           /* of the next line */
-    size_t incomplete_bytes; /* the size of an interrupted last line */
+    size_t offset;          /* of the next line */
+    struct buf interrupted; /* an array of struct line_range */
     uint64_t n_damaged;
-    struct buf *damaged_lines; /* receives them, unless it is NULL */
 };
 
 static bool is_padding(struct str text)
@@ -335,37 +339,64 @@ static bool has_unwritten_sector(struct str line, size_t offset)
     return false;
 }
 
-static bool is_interrupted(enum journal_ending ending, struct str line, size_t offset, bool is_complete)
+static bool is_intact(struct str line)
 {
-    return ending != JOURNAL_CLOSED && (!is_complete || has_unwritten_sector(line, offset) ||
-                                        (ending == JOURNAL_UNSYNCED && memchr(line.p, '\0', line.n) != NULL));
+    return matches_checksum(line) || is_padding(line);
+}
+
+static struct str logged_name_of(struct str line)
+{
+    enum attachment_type type;
+    struct str name = name_of(line, &type);
+    name.n = name.n < KIND_BYTES_MAX + 1 + NAME_BYTES_MAX ? name.n : KIND_BYTES_MAX + 1 + NAME_BYTES_MAX;
+    return name;
 }
 
 static void check_line(void *arg, struct str line, uint64_t number, bool is_complete)
 {
     struct damage_check *check = arg;
-    size_t offset = check->offset;
+    const struct line_range range = {check->offset, line.n};
     check->offset += line.n + 1;
-    if (matches_checksum(line) || is_padding(line)) {
+    if (is_intact(line)) {
         return;
     }
-    enum attachment_type type;
-    struct str name = name_of(line, &type);
-    name.n = name.n < KIND_BYTES_MAX + 1 + NAME_BYTES_MAX ? name.n : KIND_BYTES_MAX + 1 + NAME_BYTES_MAX;
-    if (is_interrupted(check->ending, line, offset, is_complete)) {
-        log_info("store", "skipping an interrupted write in the options file", LOG_TEXT("file", check->path),
-                 LOG_STR("election", name));
-        check->incomplete_bytes = is_complete ? 0 : line.n;
+    bool has_zeros = memchr(line.p, '\0', line.n) != NULL;
+    if (check->ending != JOURNAL_CLOSED && !is_complete && !has_zeros) {
+        log_info("store", "skipping an incomplete last line of the options file",
+                 LOG_TEXT("file", check->path), LOG_STR("election", logged_name_of(line)));
+    } else if (check->ending >= JOURNAL_HOST_FAILED &&
+               (!is_complete || has_unwritten_sector(line, range.offset) ||
+                (check->ending == JOURNAL_UNSYNCED && has_zeros))) {
+        log_warning(
+            "store",
+            "skipping a partly written line of the options file after a host failure; if the write was "
+            "acknowledged, a checkpoint, job record or option has an older value",
+            LOG_TEXT("file", check->path), LOG_STR("election", logged_name_of(line)));
+    } else {
+        if (check->n_damaged++ < DAMAGED_LINES_LOGGED) {
+            log_error("store", "damaged line in the options file", LOG_TEXT("file", check->path),
+                      LOG_UINT("line", number), LOG_STR("election", logged_name_of(line)));
+        }
         return;
     }
-    if (check->n_damaged++ < DAMAGED_LINES_LOGGED) {
-        log_error("store", "damaged line in the options file; the agent cannot start until it is removed",
-                  LOG_TEXT("file", check->path), LOG_UINT("line", number), LOG_STR("election", name));
+    buf_add(&check->interrupted, &range, sizeof range);
+}
+
+/* Turns interrupted writes into padding, because a later start could not tell them from damage. This needs no space. */
+static void erase_lines(const char *path, const struct buf *ranges)
+{
+    int fd = ranges->n > 0 ? open(path, O_WRONLY | O_CLOEXEC) : -1;
+    if (fd < 0) {
+        return;
     }
-    if (check->damaged_lines != NULL) {
-        buf_add_str(check->damaged_lines, line);
-        buf_add_str(check->damaged_lines, STR("\n"));
+    for (size_t at = 0; at < ranges->n; at += sizeof(struct line_range)) {
+        const struct line_range *range = (const void *)(ranges->p + at);
+        char *padding = memset(mem_alloc(range->n), ' ', range->n);
+        (void)!pwrite(fd, padding, range->n, (off_t)range->offset);
+        mem_free(padding);
     }
+    (void)fdatasync(fd);
+    (void)close(fd);
 }
 
 /* --- the file --- */
@@ -414,6 +445,7 @@ struct compacted_file {
     int fd;
     int errnum;
     size_t bytes;
+    uint64_t n_damaged;
     struct buf pending;
 };
 
@@ -436,15 +468,28 @@ static void add_line(void *arg, struct str line)
     }
 }
 
-/* Replaces the journal with a new file that has only the text `first` and the current entries. */
-static bool compact(struct journal *journal, const struct journal_source *source, struct str first)
+/* Without this line, the next start would use an older value, or none, and report no error. */
+static void add_if_damaged(void *arg, struct str line, uint64_t number, bool is_complete)
+{
+    struct compacted_file *file = arg;
+    if (is_complete && !is_intact(line)) {
+        if (file->n_damaged++ < DAMAGED_LINES_LOGGED) {
+            log_error("store", "the options file has been damaged; the next start will fail",
+                      LOG_STR("election", logged_name_of(line)));
+        }
+        add_line(file, line);
+    }
+}
+
+/* Replaces the journal with a new file that has only the current entries. */
+static void compact(struct journal *journal, const struct journal_source *source, bool keeps_damage)
 {
     char new_path[sizeof journal->path + 8];
     (void)snprintf(new_path, sizeof new_path, "%s.new", journal->path);
     int fd = open(new_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, FILE_MODE);
     struct compacted_file file = {.fd = fd, .errnum = fd < 0 ? errno : 0, .pending = BUF_EMPTY};
-    buf_add_str(&file.pending, first);
-    int errnum = for_each_current_line(source, add_line, &file);
+    int errnum = keeps_damage ? for_each_line(source, add_if_damaged, &file) : 0;
+    errnum = errnum != 0 ? errnum : for_each_current_line(source, add_line, &file);
     write_pending(&file);
     buf_fini(&file.pending);
     errno = errnum != 0 ? errnum : file.errnum;
@@ -458,36 +503,14 @@ static bool compact(struct journal *journal, const struct journal_source *source
         journal->bytes = file.bytes;
         journal->padded_bytes = 0;
         journal->compacted_bytes = file.bytes;
-        return true;
-    }
-    report_failure(journal, "compact");
-    journal->compacted_bytes = journal->bytes; /* do not retry until the file has doubled again */
-    if (fd >= 0) {
-        (void)close(fd);
-        (void)unlink(new_path);
-    }
-    return false;
-}
-
-/* Damaged lines are kept. Otherwise, the next start would use an older value, or none, without an error. */
-static void compact_while_open(struct journal *journal)
-{
-    struct journal_source source;
-    struct buf damaged_lines = BUF_EMPTY;
-    struct damage_check check = {
-        .path = journal->path, .ending = JOURNAL_INTERRUPTED, .damaged_lines = &damaged_lines};
-    size_t bytes;
-    if (open_source(journal, &source, &bytes) == 0 && source.fd >= 0) {
-        errno = for_each_line(&source, check_line, &check);
-        if (errno == 0) {
-            (void)compact(journal, &source, buf_str(&damaged_lines));
-        } else {
-            (void)report_failure(journal, "compact");
-            journal->compacted_bytes = journal->bytes;
+    } else {
+        report_failure(journal, "compact");
+        journal->compacted_bytes = journal->bytes; /* do not retry until the file has doubled again */
+        if (fd >= 0) {
+            (void)close(fd);
+            (void)unlink(new_path);
         }
-        (void)close(source.fd);
     }
-    buf_fini(&damaged_lines);
 }
 
 static bool sync_directory_of(const char *file)
@@ -512,42 +535,65 @@ static bool sync_file(struct journal *journal)
     return sync_directory(journal) && fdatasync(journal->fd) == 0;
 }
 
-enum err journal_open(struct journal *journal, const char *directory, bool sync, enum journal_ending ending,
+static void set_path(struct journal *journal, const char *directory)
+{
+    (void)snprintf(journal->path, sizeof journal->path, "%s/leases.options", directory);
+}
+
+static enum err report_unreadable(const struct journal *journal, int errnum, struct error *error)
+{
+    char message[128];
+    return error_set(error, EA_IO,
+                     "cannot read %s: %s; make it readable, or move it away to start without checkpoints, "
+                     "job records and options",
+                     journal->path, strerror_r(errnum, message, sizeof message));
+}
+
+enum err journal_check(const char *directory, enum journal_ending ending, struct error *error)
+{
+    struct journal_source source;
+    struct journal journal = {.fd = -1};
+    struct damage_check check = {.path = journal.path, .ending = ending, .interrupted = BUF_EMPTY};
+    set_path(&journal, directory);
+    int errnum = open_source(&journal, &source, &journal.bytes);
+    if (source.fd >= 0) {
+        errnum = for_each_line(&source, check_line, &check);
+        (void)close(source.fd);
+    }
+    if (errnum == 0 && check.n_damaged == 0) {
+        erase_lines(journal.path, &check.interrupted);
+    }
+    buf_fini(&check.interrupted);
+    if (errnum != 0) {
+        return report_unreadable(&journal, errnum, error);
+    }
+    return check.n_damaged == 0 ? EA_OK
+                                : error_set(error, EA_CORRUPT,
+                                            "damaged lines in %s: %" PRIu64
+                                            "; delete each logged line, and then check the checkpoints "
+                                            "and options",
+                                            journal.path, check.n_damaged);
+}
+
+enum err journal_open(struct journal *journal, const char *directory, bool sync,
                       void (*visit)(void *arg, const struct journal_entry *entry), void *arg,
                       struct error *error)
 {
     struct journal_source source;
     *journal = (struct journal){.fd = -1, .sync = sync};
-    (void)snprintf(journal->path, sizeof journal->path, "%s/leases.options", directory);
-    struct damage_check check = {.path = journal->path, .ending = ending};
+    set_path(journal, directory);
     int errnum = open_source(journal, &source, &journal->bytes);
     if (source.fd >= 0) {
         char last = '\0';
         journal->ends_in_line = pread(source.fd, &last, 1, (off_t)journal->bytes - 1) != 1 || last != '\n';
-        errnum = for_each_line(&source, check_line, &check);
-        if (errnum == 0 && check.n_damaged == 0) {
-            errnum = for_each_current_line(&source, visit_entry, &(struct entry_visitor){visit, arg});
-            if (errnum == 0 && !compact(journal, &source, STR("")) && check.incomplete_bytes > 0) {
-                /* The next start could not tell this line from a damaged one. */
-                (void)!truncate(journal->path, (off_t)(journal->bytes - check.incomplete_bytes));
-            }
+        errnum = for_each_current_line(&source, visit_entry, &(struct entry_visitor){visit, arg});
+        if (errnum == 0) {
+            compact(journal, &source, false);
         }
         (void)close(source.fd);
     }
-    if (check.n_damaged > 0) {
-        return error_set(error, EA_CORRUPT,
-                         "damaged lines in %s: %" PRIu64
-                         "; delete each logged line, and then check the checkpoint "
-                         "and options of its election",
-                         journal->path, check.n_damaged);
-    }
     if (errnum != 0) {
-        char message[128];
-        return error_set(
-            error, EA_IO,
-            "cannot read %s: %s; make it readable, or move it away to start without checkpoints, "
-            "job records and options",
-            journal->path, strerror_r(errnum, message, sizeof message));
+        return report_unreadable(journal, errnum, error);
     }
     /* The previous run may not have synced the old file, so a power failure must not bring it back. */
     if (journal->fd >= 0 && !sync_directory(journal)) {
@@ -610,7 +656,12 @@ int journal_append(struct journal *journal, struct str lines, bool needs_sync)
     journal->ends_in_line = false;
     journal->bytes = end;
     if (journal->bytes > COMPACT_BYTES && journal->bytes > 2 * journal->compacted_bytes) {
-        compact_while_open(journal);
+        struct journal_source source;
+        size_t bytes;
+        if (open_source(journal, &source, &bytes) == 0 && source.fd >= 0) {
+            compact(journal, &source, true);
+            (void)close(source.fd);
+        }
     }
     return 0;
 }

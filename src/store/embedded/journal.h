@@ -79,18 +79,25 @@ struct journal {
     bool failed;            /* the last operation failed, and that was logged */
 };
 
-/* How the previous run ended. This determines which invalid lines can be the result of an interrupted write. */
+/* How the previous run ended. Each value adds invalid lines that can be the result of an interrupted write. */
 enum journal_ending {
-    JOURNAL_INTERRUPTED, /* an incomplete last line, and lines in which a sector still holds padding */
-    JOURNAL_UNSYNCED, /* The host failed without `sync`, so lines can also have unwritten blocks of zeros. */
-    JOURNAL_CLOSED    /* none */
+    JOURNAL_CLOSED,
+    JOURNAL_KILLED,      /* an incomplete last line */
+    JOURNAL_HOST_FAILED, /* lines in which a sector still holds padding, and zeros in the last line */
+    JOURNAL_UNSYNCED     /* zeros in any line, because the host failed without `sync` */
 };
 
 /*
- * Passes the current entries of an existing journal to `visit`, and compacts the file. Fails with EA_IO if the file
- * cannot be read. If it has damaged lines, logs them and fails with EA_CORRUPT. A failure does not change the file.
+ * Erases the remains of interrupted writes. If the file has other invalid lines, logs them, changes nothing, and fails
+ * with EA_CORRUPT. Fails with EA_IO if the file cannot be read. Call it before journal_open().
  */
-enum err journal_open(struct journal *journal, const char *directory, bool sync, enum journal_ending ending,
+enum err journal_check(const char *directory, enum journal_ending ending, struct error *error) EA_MUST_CHECK;
+
+/*
+ * Passes the current entries of an existing journal to `visit`, and compacts the file. Fails with EA_IO if the file
+ * cannot be read.
+ */
+enum err journal_open(struct journal *journal, const char *directory, bool sync,
                       void (*visit)(void *arg, const struct journal_entry *entry), void *arg,
                       struct error *error) EA_MUST_CHECK;
 /*

@@ -246,16 +246,31 @@ static void read_boot_id(const char *path, char out[BOOT_ID_BYTES])
     }
 }
 
+/* An unreadable boot ID counts as a reboot. */
+static bool is_same_boot(const struct database_header *old, const char boot_id[BOOT_ID_BYTES])
+{
+    static const char unknown[BOOT_ID_BYTES];
+    return memcmp(old->boot_id, boot_id, BOOT_ID_BYTES) == 0 && memcmp(boot_id, unknown, BOOT_ID_BYTES) != 0;
+}
+
 /*
  * Returns true if acknowledged writes may be missing from the file: the host has rebooted, and the file was
- * neither closed cleanly nor synced at every commit. An unreadable boot ID counts as a reboot.
+ * neither closed cleanly nor synced at every commit.
  */
 static bool may_have_lost_writes(const struct database_header *old, const char boot_id[BOOT_ID_BYTES])
 {
-    static const char unknown[BOOT_ID_BYTES];
-    bool same_boot =
-        memcmp(old->boot_id, boot_id, BOOT_ID_BYTES) == 0 && memcmp(boot_id, unknown, BOOT_ID_BYTES) != 0;
-    return !same_boot && !old->clean && !old->power;
+    return !is_same_boot(old, boot_id) && !old->clean && !old->power;
+}
+
+/* This precedes the new header, so that a repeated start reaches the same result. */
+static enum err check_journal(const struct startup *s, const struct startup_load *load, struct error *error)
+{
+    enum journal_ending ending = !load->found                           ? JOURNAL_HOST_FAILED
+                                 : load->old.clean                      ? JOURNAL_CLOSED
+                                 : is_same_boot(&load->old, s->boot_id) ? JOURNAL_KILLED
+                                 : load->old.power                      ? JOURNAL_HOST_FAILED
+                                                                        : JOURNAL_UNSYNCED;
+    return journal_check(s->directory, ending, error);
 }
 
 uint64_t startup_ceiling(uint64_t token, struct wall now)
@@ -282,9 +297,6 @@ static void recover_header(struct startup *s, const struct startup_load *load)
     if (load->found && may_have_lost_writes(&load->old, s->boot_id)) {
         s->quarantine_ms = load->old.longest_ms;
         s->header.longest_ms = load->old.longest_ms;
-        s->journal_ending = JOURNAL_UNSYNCED;
-    } else if (load->found && load->old.clean) {
-        s->journal_ending = JOURNAL_CLOSED;
     }
     if (s->quarantine_ms == 0) {
         memcpy(s->header.boot_id, s->boot_id, BOOT_ID_BYTES);
@@ -353,6 +365,9 @@ static enum err rebuild_file(struct startup *s, bool exists, size_t bytes, struc
         err = load_old(&load, s->path, error);
     }
     if (err == EA_OK) {
+        err = check_journal(s, &load, error);
+    }
+    if (err == EA_OK) {
         recover_header(s, &load);
         err = install_new_file(s, error);
     }
@@ -371,6 +386,7 @@ static enum err load_into_memory(struct startup *s, bool exists, struct error *e
 {
     struct startup_load load = {.startup = s, .in_memory = true};
     enum err err = exists ? load_old(&load, s->path, error) : EA_OK;
+    err = err != EA_OK ? err : check_journal(s, &load, error);
     if (err != EA_OK) {
         buf_fini(&load.records);
         return err;

@@ -60,7 +60,6 @@ struct startup {
     int64_t quarantine_ms;
     uint64_t leases;
     struct last_token last;
-    enum journal_ending journal_ending;
     struct journal journal; /* opened by embedded.c, and appended to by the writer */
     struct buf records;     /* the old file's records, held in memory until the new file exists */
     char create_error[sizeof((struct error *)0)->text]; /* why the new file could not be created */

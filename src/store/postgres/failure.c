@@ -57,6 +57,7 @@ static const struct {
     {NULL, "no password supplied", PG_PERMANENT, "set PGPASSWORD or use a password file with mode 0600"},
     {NULL, "pg_hba.conf", PG_PERMANENT, "allow this host, user and TLS mode in pg_hba.conf"},
     {NULL, "certificate", PG_PERMANENT, FIX_TLS},
+    {NULL, "host name must be specified", PG_PERMANENT, FIX_TLS},
     {NULL, "does not support SSL", PG_PERMANENT, "enable TLS on the server, or change sslmode"},
     {"3D000", "no such database", PG_PERMANENT, FIX_NAMES},
     {"28", NULL, PG_PERMANENT, "check the role and its entry in pg_hba.conf"},

@@ -86,7 +86,7 @@ enum err pg_tls_choose(const struct pg_url *url, const PQconninfoOption *effecti
         out->mode = "require";
     }
     /* With libpq's default mode, a server could avoid the URL's CA by declining TLS. */
-    if (is_optional && pg_parameter(url->parameters, "sslmode") == NULL &&
+    if (is_optional && !url->waives_verification && pg_parameter(url->parameters, "sslmode") == NULL &&
         pg_parameter(url->parameters, "sslrootcert") != NULL) {
         out->mode = "verify-full";
     }

@@ -48,6 +48,7 @@ struct translation {
      * URL overrides it.
      */
     struct buf sslmode;
+    bool has_ssl_true;
     bool has_sslmode;
     bool strict; /* the other driver verifies the server whatever the sslmode is, as with sslaccept=strict */
     /*
@@ -276,6 +277,7 @@ static bool translate_tls(struct translation *t, struct str name, struct str val
         return true;
     }
     if (str_eq(name, STR("sslaccept"))) {
+        t->url->waives_verification = true;
         return str_eq(value, STR("accept_invalid_certs"));
     }
     if (str_eq(name, STR("useSSL"))) {
@@ -284,12 +286,15 @@ static bool translate_tls(struct translation *t, struct str name, struct str val
     }
     if (is_factory && str_eq(value, STR("org.postgresql.ssl.NonValidatingFactory"))) {
         mode = STR("require");
+        t->url->waives_verification = true;
     } else if (!str_eq(name, STR("ssl"))) {
         return false;
     } else if (is_false(value) || t->sslmode.n > 0) {
+        t->url->waives_verification = t->url->waives_verification || is_false(value);
         return true;
     } else if (str_eq_nocase(value, STR("true")) || str_eq(value, STR("1")) || value.n == 0) {
-        mode = STR("verify-full"); /* as in node-postgres, Postgres.js, JDBC and R2DBC */
+        mode = t->form == POSTGRES_FORM_JDBC ? STR("verify-full") : STR("require");
+        t->has_ssl_true = true;
     }
     buf_clear(&t->sslmode);
     buf_add_str(&t->sslmode, mode);
@@ -387,7 +392,10 @@ static enum err translate_url(struct translation *t, const char *rest, struct bu
     size_t separator = out->n;
     /* The implied sslmode goes first, so that an explicit one in the query overrides it. */
     if (t->sslmode.n > 0) {
-        buf_format(out, "&sslmode=%.*s", STR_ARG(t->sslmode));
+        bool verifies =
+            t->has_ssl_true && !t->url->waives_verification; /* as in node-postgres and Postgres.js */
+        struct str mode = verifies ? STR("verify-full") : buf_str(&t->sslmode);
+        buf_format(out, "&sslmode=%.*s", STR_ARG(mode));
         t->url->has_implied_sslmode = !t->has_sslmode;
     }
     buf_add_str(out, buf_str(&t->query));

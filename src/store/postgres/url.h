@@ -20,6 +20,7 @@ struct pg_url {
     struct buf search_path;   /* from schema= and its synonyms; empty for the role's default */
     bool requires_tls;        /* useSSL=true, which makes TLS mandatory unless sslmode is "disable" */
     bool direct_tls;          /* sslnegotiation=direct, which is not in `parameters` before libpq 17 */
+    bool waives_verification; /* for example with ssl=false or sslaccept=accept_invalid_certs */
     bool has_implied_sslmode; /* the sslmode was derived from a parameter such as ssl=true */
     struct pg_url_warning warnings[PG_URL_WARNINGS_MAX];
     size_t n_warnings;

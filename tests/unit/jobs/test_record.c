@@ -58,6 +58,7 @@ static void an_application_checkpoint_is_not_a_record(void **state)
     } rows[] = {{"\"cursor\":41", false},
                 {"\"host\":\"a\"", false},
                 {"\"candidate\":\"a.1\"", false},
+                {"\"host\":\"a\",\"candidate\":7", false},
                 {"\"job\":\"import\"", false},
                 {"\"host\":\"\",\"candidate\":\"\"", true},
                 {"\"job\":{" TIME("due_at", 2) "\"schedule\":\"\"}", true}};

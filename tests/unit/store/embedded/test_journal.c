@@ -37,9 +37,7 @@ static const char *open_again(struct shelf *shelf)
 {
     journal_close(&shelf->journal);
     shelf->seen[0] = '\0';
-    assert_int_equal(
-        journal_open(&shelf->journal, shelf->directory, shelf->sync, JOURNAL_INTERRUPTED, see, shelf, NULL),
-        EA_OK);
+    assert_int_equal(journal_open(&shelf->journal, shelf->directory, shelf->sync, see, shelf, NULL), EA_OK);
     return shelf->seen;
 }
 
@@ -102,7 +100,12 @@ static enum err open_after(struct shelf *shelf, enum journal_ending ending)
 {
     journal_close(&shelf->journal);
     shelf->seen[0] = '\0';
-    return journal_open(&shelf->journal, shelf->directory, shelf->sync, ending, see, shelf, NULL);
+    enum err err = journal_check(shelf->directory, ending, NULL);
+    if (err == EA_OK) { /* The result does not depend on a compaction, which fails on a full disk. */
+        assert_int_equal(journal_check(shelf->directory, JOURNAL_CLOSED, NULL), EA_OK);
+        (void)open_again(shelf);
+    }
+    return err;
 }
 
 static void overwrite(const struct shelf *shelf, off_t at, size_t n, char byte)
@@ -115,28 +118,28 @@ static void overwrite(const struct shelf *shelf, off_t at, size_t n, char byte)
 
 static void only_an_interrupted_write_is_skipped(void **state)
 {
-    enum { CRASH = 1 << JOURNAL_INTERRUPTED, UNSYNCED = 1 << JOURNAL_UNSYNCED, CLOSED = 1 << JOURNAL_CLOSED };
+    enum { NEVER = JOURNAL_UNSYNCED + 1 };
     static const struct {
         off_t at; /* from the end if it is not positive */
         size_t n; /* 0 truncates the file */
         char byte;
-        unsigned opens_after;
+        unsigned opens_from;
     } rows[] = {
-        {0, 100, ' ', CRASH | UNSYNCED | CLOSED},
-        {-1, 0, 0, CRASH | UNSYNCED | CLOSED},
-        {-3, 0, 0, CRASH | UNSYNCED},
-        {-3, 100, ' ', CRASH | UNSYNCED},
-        {-3, 100, '\0', CRASH | UNSYNCED},
-        {512, 512, ' ', CRASH | UNSYNCED},
-        {512, 512, '\0', UNSYNCED},
-        {513, 512, ' ', 0},
-        {3, 1, 'x', 0},
-        {30, 1, '\n', 0},
-        {-3, 1, 'x', 0},
+        {0, 100, ' ', JOURNAL_CLOSED},
+        {-1, 0, 0, JOURNAL_CLOSED},
+        {-3, 0, 0, JOURNAL_KILLED},
+        {-3, 100, ' ', JOURNAL_KILLED},
+        {-3, 100, '\0', JOURNAL_HOST_FAILED},
+        {512, 512, ' ', JOURNAL_HOST_FAILED},
+        {512, 512, '\0', JOURNAL_UNSYNCED},
+        {513, 512, ' ', NEVER},
+        {3, 1, 'x', NEVER},
+        {30, 1, '\n', NEVER},
+        {-3, 1, 'x', NEVER},
     };
     struct shelf *shelf = *state;
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        for (enum journal_ending ending = JOURNAL_INTERRUPTED; ending <= JOURNAL_CLOSED; ending++) {
+        for (enum journal_ending ending = JOURNAL_CLOSED; ending <= JOURNAL_UNSYNCED; ending++) {
             (void)unlink(shelf->file);
             (void)open_again(shelf);
             for (int line = 0; line < 50; line++) {
@@ -148,7 +151,7 @@ static void only_an_interrupted_write_is_skipped(void **state)
             }
             overwrite(shelf, at, rows[i].n, rows[i].byte);
             off_t size = size_of(shelf);
-            bool opens = (rows[i].opens_after & 1U << ending) != 0;
+            bool opens = ending >= rows[i].opens_from;
             if (open_after(shelf, ending) != (opens ? EA_OK : EA_CORRUPT)) {
                 fail_msg("row %zu, ending %d", i, ending);
             }
@@ -168,7 +171,7 @@ static void a_compaction_keeps_a_damaged_line(void **state)
         add(shelf, "b", 1, i + 1);
     }
     assert_in_range(size_of(shelf), 1, 1100000);
-    assert_int_equal(open_after(shelf, JOURNAL_INTERRUPTED), EA_CORRUPT);
+    assert_int_equal(open_after(shelf, JOURNAL_KILLED), EA_CORRUPT);
 }
 
 static void a_partial_line_does_not_damage_the_next_if_compaction_fails(void **state)
@@ -180,7 +183,8 @@ static void a_partial_line_does_not_damage_the_next_if_compaction_fails(void **s
     add(shelf, "a", 1, 0);
     assert_int_equal(truncate(shelf->file, size_of(shelf) - 3), 0);
     assert_int_equal(mkdir(new_file, 0700), 0);
-    assert_string_equal(open_again(shelf), "");
+    assert_int_equal(open_after(shelf, JOURNAL_KILLED), EA_OK);
+    assert_string_equal(shelf->seen, "");
     assert_int_equal(rmdir(new_file), 0);
     add(shelf, "b", 2, 0);
     add(shelf, "c", 3, 0);

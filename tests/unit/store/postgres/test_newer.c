@@ -111,6 +111,8 @@ static void tls_is_not_weakened_silently(void **state)
         {URL, "PGSSLROOTCERT", "/dev/null", "a CA is set"},
         {URL "sslmode=disable", "PGSSLROOTCERT", "/dev/null", "no warning"},
         {URL "ssl=true", NULL, NULL, "verify-full, no warning"},
+        {URL "ssl=true&sslaccept=accept_invalid_certs", NULL, NULL, "require, no warning"},
+        {URL "ssl=false&" CA, NULL, NULL, "default, sslrootcert: a CA is set"},
         {URL "ssl=true&sslmode=", NULL, NULL, "verify-full, no warning"},
         {URL "ssl=1&" CA, "PGSSLMODE", "require", "verify-full, no warning"},
         {URL CA, "PGSSLMODE", "", "verify-full, no warning"},
