@@ -72,6 +72,18 @@ def test_the_default_store_is_not_created_beside_the_other(deployment: Deploymen
     agent.wait_for(lambda: campaign(agent, "job", "a", LONG)[1].get("elected"), "the agent to join the new store", 30)
 
 
+@pytest.mark.parametrize("deployment", ["sharding"], indirect=True)
+def test_flat_shards_start_without_the_first(deployment: Deployment) -> None:
+    options = "--redis-layout", "flat"
+    first, second = deployment.nodes
+    for name in "abcdef":
+        assert deployment.run_job(*options, name=name)[0] == YES
+    name = next(name for name in "abcdef" if second.call("KEYS", f"ela/*/{name}"))
+    first.kill()
+    status, out, err = deployment.electctl("run", *options, "--term", "2s", name, "--", "echo", "ran")
+    assert (status, out) == (YES, "ran\n"), err
+
+
 @pytest.mark.repetition
 def test_no_other_command_creates_the_default_store(single: Deployment, agents: Agents) -> None:
     """Any key of the default store would end the check for all later processes."""
