@@ -191,15 +191,60 @@ def test_processes_follow_tables_that_are_restored_to_public_or_stop(postgres: P
         assert postgres.sql("SELECT value::json->>'leader' FROM public.ela_records WHERE key LIKE 'election/%/job0'", database) == "a"
         assert not campaign(plain, "job0", "b", LONG)[1].get("elected")
         flagged.wait_for(lambda: says(flagged, TWO_SETS), "the error")
+        plain.wait_for(lambda: says(plain, TWO_SETS, "using those in public"), "the warning")
         fails_with(url, TWO_SETS, options=OWN)
         fails_with(url + "?schema=election", TWO_SETS)
-        assert f"wrong: {TWO_SETS}" in findings(url, *OWN)
+        assert f"wrong: {TWO_SETS}" in findings(url, *OWN) and f"wrong: {TWO_SETS}" in findings(url)
         assert electctl("elect", "leader", "job1", "--store", url, *OWN).stdout == "a\n", "the other set stays readable"
 
         for agent in agents:
             agent.stop()
         postgres.sql("DROP TABLE public.ela_records, public.ela_epoch", database, "app")
         assert job_runs(url, *OWN, *ONCE) and not job_runs(url, *ONCE)
+        assert TWO_SETS not in findings(url)
+
+
+UNRELATED = {
+    "table": "TABLE public.ela_records (id int, version int)",
+    "view": "VIEW public.ela_records AS SELECT * FROM election.ela_records",
+}
+
+
+@pytest.mark.parametrize("route", ["direct", "pooled"])
+@pytest.mark.parametrize("kind", UNRELATED)
+@pytest.mark.repetition(quick="table")
+def test_an_unrelated_relation_in_public_is_no_second_set(postgres: Postgres, database: str, on: Agents, kind: str, route: str) -> None:  # noqa: F811
+    dump = dump_of(postgres, "public", database)
+    with PgBouncer(postgres) as pooler:
+        url = (pooler.start() if route == "pooled" else postgres).url(database)
+        agents = _, flagged = on(url, KEY_PREFIX=None).start(), on(url, KEY_PREFIX="election.ela").start()
+        tokens = [campaign(agent, f"job{n}", "a", LONG)[1]["token"] for n, agent in enumerate(agents)]
+        postgres.sql("CREATE " + UNRELATED[kind], database, "app")
+        for n, agent in enumerate(agents):
+            agent.wait_for(lambda: extend(agent, f"job{n}", "a", LONG, token=tokens[n])[0] == 200, "a renewal")
+            assert not says(agent, TWO_SETS)
+        postgres.sql(electctl("store", "schema", "app").stdout, database, "app")
+        assert job_runs(url, *OWN, *ONCE) and not job_runs(url, *ONCE) and TWO_SETS not in findings(url)
+        assert postgres.sql("SELECT relname FROM pg_class WHERE relnamespace = 'public'::regnamespace", database) == "ela_records"
+
+        postgres.sql(f"DROP {kind} public.ela_records", database)
+        restore(postgres, dump, database)
+        assert extend(flagged, "job1", "a", LONG, token=tokens[1])[0] != 200
+        flagged.wait_for(lambda: says(flagged, TWO_SETS), "the error")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("kind", UNRELATED)
+def test_the_previous_release_cannot_lead_in_an_unrelated_relation(postgres: Postgres, database: str, kind: str) -> None:  # noqa: F811
+    url = postgres.url(database)
+    assert run_job("new", url) == "ran"
+    postgres.sql("CREATE " + UNRELATED[kind], database, "app")
+    previous = Program().run(released("electctl"), "run", "--store", url, "--term", "2s", "other", "--", "echo", "is leading")
+    try:
+        previous.wait_for(lambda: "ela_records" in previous.output or "column" in previous.output, "the error")
+        assert run_job("new", url) == "skipped" and "is leading" not in previous.output
+    finally:
+        previous.kill()
 
 
 def test_a_role_that_cannot_use_public_also_stops(postgres: Postgres, database: str, on: Agents) -> None:  # noqa: F811
@@ -209,7 +254,7 @@ def test_a_role_that_cannot_use_public_also_stops(postgres: Postgres, database: 
     token = campaign(agent, "job", "a", LONG)[1]["token"]
     postgres.sql("REVOKE ALL ON SCHEMA public FROM PUBLIC", database)
     agent.wait_for(lambda: extend(agent, "job", "a", LONG, token=token)[0] == 200, "a renewal")
-    postgres.sql("CREATE TABLE public.ela_records ()", database)
+    postgres.sql("CREATE TABLE public.ela_records (LIKE election.ela_records)", database)
     assert extend(agent, "job", "a", LONG, token=token)[0] != 200
     agent.wait_for(lambda: says(agent, TWO_SETS), "the error")
 

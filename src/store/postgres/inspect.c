@@ -36,8 +36,7 @@ static const char tables_sql[] =
     " EXISTS (SELECT FROM pg_class i JOIN pg_index ON indexrelid = i.oid WHERE i.relname = '$P_version' AND indrelid = c.oid AND indisvalid),"
     " EXISTS (SELECT FROM pg_class WHERE relname = '$P_epoch' AND relnamespace = n.oid AND relpersistence = 'p'),"
     " c.oid, quote_ident(nspname)"
-    " FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace CROSS JOIN to_regrole(quote_ident(current_user)) me"
-    " WHERE relname = '$P_records' AND relpersistence <> 't' ORDER BY place, nspname;";
+    " FROM to_regrole(quote_ident(current_user)) me, " PG_RECORDS_TABLES " ORDER BY place, nspname;";
 
 static const char server_sql[] =
     "SELECT " PG_SERVER_STARTED ", (extract(epoch FROM now() - pg_postmaster_start_time()) * 1000)::int8,"
@@ -46,7 +45,9 @@ static const char server_sql[] =
     " coalesce(current_schema(), CASE WHEN btrim(current_setting('search_path'), '\" ') = '" PG_OWN_SCHEMA "' THEN '" PG_OWN_SCHEMA "' END),"
     " to_regnamespace('" PG_OWN_SCHEMA "') IS NULL, has_database_privilege(current_database(), 'CREATE'),"
     " (" PG_STORE_PREFIXES " AND NOT EXISTS (SELECT FROM pg_class WHERE relname = '$P_records') ORDER BY r.oid LIMIT 1),"
-    " NOT has_schema_privilege(to_regnamespace('public'), 'USAGE'), " PG_PATH_IS_PUBLIC ", " PG_DEFAULT_SCHEMA;
+    " NOT has_schema_privilege(to_regnamespace('public'), 'USAGE'),"
+    " EXISTS (SELECT FROM pg_class WHERE relname = '$P_records' AND relnamespace = to_regnamespace('public')),"
+    " " PG_PATH_IS_PUBLIC ", " PG_DEFAULT_SCHEMA;
 
 /*
  * The remaining columns of server_sql. They read catalogs that hardened databases revoke. The server checks
@@ -104,6 +105,7 @@ enum {
     SERVER_MAY_CREATE_SCHEMA,
     SERVER_OTHER_PREFIX,
     SERVER_DENIES_PUBLIC,
+    SERVER_PUBLIC_HAS_NAME,
     SERVER_PATH_IS_PUBLIC,
     SERVER_DEFAULT_SCHEMA,
     SERVER_LACKS_STANDBY,
@@ -301,9 +303,13 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
     (void)snprintf(sql->schema, sizeof sql->schema, "%s", pg_field(tables, chosen, TABLE_SCHEMA).p);
     bool is_own = strcmp(sql->schema, PG_OWN_SCHEMA) == 0;
     server->has_second_set = is_own && find_schema(tables, "public") >= 0;
-    sql->watch = !is_own || server->has_second_set          ? PG_WATCH_NOTHING
-                 : pg_is_true(row, 0, SERVER_DENIES_PUBLIC) ? PG_WATCH_CATALOG
-                                                            : PG_WATCH_NAME;
+    server->hides_own_set = strcmp(sql->schema, "public") == 0 && find_schema(tables, PG_OWN_SCHEMA) >= 0;
+    /* An unrelated relation in "public" can still be replaced by restored tables, so the watch continues. */
+    bool needs_catalog =
+        pg_is_true(row, 0, SERVER_DENIES_PUBLIC) || pg_is_true(row, 0, SERVER_PUBLIC_HAS_NAME);
+    sql->watch = !is_own || server->has_second_set ? PG_WATCH_NOTHING
+                 : needs_catalog                   ? PG_WATCH_CATALOG
+                                                   : PG_WATCH_NAME;
     return true;
 }
 

@@ -23,6 +23,12 @@
     " JOIN pg_class e ON e.relnamespace = n.oid AND e.relname = (left(r.relname, -8) || '_epoch')::name" \
     " WHERE right(r.relname, 8) = '_records'"
 
+/* Reports pg_server.hides_own_set. */
+#define PG_HIDDEN_SET_TEXT                                                                                 \
+    "tables exist in two schemas: using those in public, so a candidate that uses those in " PG_OWN_SCHEMA \
+    " causes split brain; stop all candidates, and drop one set "                                          \
+    "(docs/stores/postgresql.md#two-sets-of-tables)"
+
 struct pg_server {
     char started[40]; /* the server's start time; used to recognize one server under several addresses */
     int64_t uptime_ms;
@@ -40,6 +46,7 @@ struct pg_server {
     bool epoch_is_logged; /* a crash or failover starts no new epoch */
     bool owns_tables;
     bool has_second_set; /* the chosen tables are in PG_OWN_SCHEMA, and "public" has some too */
+    bool hides_own_set;  /* the chosen tables are in "public", and PG_OWN_SCHEMA has some too */
     bool lacks_schema;   /* PG_OWN_SCHEMA is selected and does not exist yet */
     bool may_create_schema;
     /* a schema whose tables forbid creating new ones (see PG_CONFLICTING_TABLES), as an SQL identifier; or empty */

@@ -38,8 +38,7 @@ static const char script_begin[] =
     "  grants text;\n"
     "BEGIN\n"
     "PERFORM pg_advisory_xact_lock(hashtext(" PG_DDL_LOCK "));\n"
-    "used := ARRAY(SELECT nspname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace\n"
-    "  WHERE relname = '$P_records' AND relpersistence <> 't');\n";
+    "used := ARRAY(SELECT nspname FROM " PG_RECORDS_TABLES ");\n";
 
 static const char script_default_target[] =
     "target := (SELECT s FROM unnest(current_schemas(false)) WITH ORDINALITY p(s, place)\n"
@@ -76,8 +75,8 @@ static const char script_end[] =
  */
 #define WATCH_NAME " AND (to_regclass('public.\"%s_records\"') || ' is in public')::int IS NULL"
 #define WATCH_CATALOG \
-    " AND (SELECT (relname || ' is in public')::int FROM pg_class" \
-    " WHERE relname = '%s_records' AND relnamespace = to_regnamespace('public')) IS NULL"
+    " AND (SELECT (relname || ' is in public')::int FROM pg_class c" \
+    " WHERE relname = '%s_records' AND relnamespace = to_regnamespace('public') AND " PG_IS_RECORDS_TABLE ") IS NULL"
 /* clang-format on */
 
 enum err pg_sql_init(struct pg_sql *sql, const char *prefix, struct error *error)

@@ -51,12 +51,25 @@
     "\n    WHERE defaclobjtype = 'r' AND defaclrole = to_regrole(quote_ident(current_user))" \
     "\n    AND defaclnamespace IN (0, to_regnamespace('public')) AND grantee <> defaclrole GROUP BY grantee) grants" \
     "\n  WHERE who NOT IN ('anon', 'authenticated')"
+/*
+ * An SQL condition that is true if the relation `c` can serve as a records table. No process can hold a lease in any
+ * other relation of that name, such as a view or a table of the application.
+ */
+#define PG_IS_RECORDS_TABLE \
+    "(c.relkind IN ('r', 'p', 'f') AND EXISTS (SELECT FROM pg_attribute" \
+    "\n    WHERE attrelid = c.oid AND attname = 'version' AND atttypid = 'pg_catalog.xid8'::regtype))"
+/* Selects the records tables `c` and their schemas `n`. An unrelated relation in "public" does not hide PG_OWN_SCHEMA. */
+#define PG_RECORDS_TABLES \
+    "pg_class c JOIN pg_namespace n ON n.oid = relnamespace" \
+    "\n  WHERE relname = '$P_records' AND relpersistence <> 't'" \
+    "\n  AND (nspname <> 'public' OR " PG_IS_RECORDS_TABLE \
+    "\n  OR NOT EXISTS (SELECT FROM pg_class WHERE relname = '$P_records' AND relnamespace = to_regnamespace('" PG_OWN_SCHEMA "')))"
 /* clang-format on */
 
 /* How a process that uses PG_OWN_SCHEMA detects tables in "public", which processes that start would prefer. */
 enum pg_watch {
     PG_WATCH_NOTHING,
-    PG_WATCH_NAME,    /* costs almost nothing, but needs USAGE on "public" */
+    PG_WATCH_NAME,    /* costs almost nothing, but needs USAGE on "public", and matches any relation */
     PG_WATCH_CATALOG, /* has to be planned with each message behind a pooler */
 };
 
