@@ -73,7 +73,7 @@ def test_staging_has_its_own_leader_and_removal_leaves_nothing(server, replica):
     leaders = [electctl(server, prefix, "elect", "leader", "scheduler")[:2] for prefix in ("ela", "staging")]
     assert [status for status, _ in leaders] == [0, 0] and leaders[0] != leaders[1]
 
-    (removal,) = (code for code in blocks(PAGE, "sql") if code.startswith("DROP"))
+    (removal,) = (code for code in blocks(PAGE, "sql") if code.startswith("DROP TABLE election."))
     stop(staging)
     with pytest.raises(AssertionError, match="cannot drop schema election"):
         server.sql(removal.replace("ela_", "staging_"), user="app")
