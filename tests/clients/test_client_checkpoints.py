@@ -1,7 +1,9 @@
 """A lease reads and writes the checkpoint of its election."""
+import threading
+
 import pytest
 
-from fault_proxy import hang, replace
+from fault_proxy import forward, hang, replace
 from harness import sdk
 from harness.program import wait_for
 from scenario import ask, with_asyncio
@@ -114,3 +116,58 @@ def test_concurrent_writes_are_merged_and_the_last_wins(bare_rig, runtime):
     assert program.ended(60) == 0, program.output
     assert {request.body["value"] for request in bare_rig.proxy.sent("PUT")} <= {"1", "500"}
     assert bare_rig.agent.json("GET", CHECKPOINT)[1] == {"value": "500"}
+
+
+# The work starts a write, and two more once the file SENT exists. It awaits none of them.
+UNAWAITED = {
+    "python": ["/usr/bin/python3", "-Bc", """
+import asyncio, os, sys
+from election_agent import AsyncElection, AsyncShards
+writes = []
+async def work(*arguments):
+    write = lambda value: writes.append(asyncio.create_task(arguments[-1].write_checkpoint_async(value)))
+    write("1")
+    while not os.path.exists(os.environ["SENT"]):
+        await asyncio.sleep(0.01)
+    write("2")
+    write("3")
+async def main():
+    await (AsyncShards("job", 1) if sys.argv[1] == "shards" else AsyncElection("job")).run(work)
+    await asyncio.gather(*writes)
+asyncio.run(main())"""],
+    "typescript": ["node", "-e", """
+const { Election, Shards } = require('election-agent-client')
+const runner = process.argv[1] === 'shards' ? new Shards('job', 1) : new Election('job')
+runner.run(async (...args) => {
+  const { writeCheckpoint } = args.at(-1)
+  writeCheckpoint('1')
+  while (!fs.existsSync(process.env.SENT)) await timers.promises.setTimeout(10)
+  writeCheckpoint('2')
+  writeCheckpoint('3')
+})"""],
+}
+
+
+@pytest.mark.parametrize("runtime", UNAWAITED)
+@pytest.mark.parametrize("runner", ["election", "shards"])
+def test_the_last_write_passes_a_hung_one_and_precedes_the_resignation(bare_rig, tmp_path, runtime, runner):
+    proxy, resigned = bare_rig.proxy, threading.Event()
+
+    def first(exchange):
+        (tmp_path / "sent").touch()
+        hang(exchange)
+
+    def later(exchange):
+        resigned.wait(0.3)  # gives a resignation the time to overtake the write
+        forward(exchange)
+
+    def resignation(exchange):
+        forward(exchange)
+        resigned.set()
+
+    proxy.faults.update(PUT=[first, later, later], DELETE=[resignation])
+    program = bare_rig.spawn(*UNAWAITED[runtime], runner, cwd=sdk.library(runtime), ELECTION_ENDPOINTS=proxy.url, SENT=str(tmp_path / "sent"))
+    assert program.ended(60) == 0, program.output
+    hung, *others = proxy.sent("PUT")
+    assert "1" not in [request.body["value"] for request in others]
+    assert bare_rig.agent.json("GET", hung.path)[1] == {"value": "3"}

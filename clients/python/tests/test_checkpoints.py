@@ -1,12 +1,14 @@
 import asyncio
+from functools import partial
 from queue import Queue
+from unittest.mock import patch
 
 import pytest
 import vectors
 
 from election_agent import ConfigError, Election, Lease, UnavailableError
 from election_agent._limits import require_checkpoint
-from election_agent._writes import Write, WriteQueue, sequence_after
+from election_agent._writes import Seconds, Write, WriteQueue, sequence_after
 
 TABLE = vectors.load("checkpoints.json")
 
@@ -28,35 +30,44 @@ def test_sequence_numbers_increase_whatever_the_clock_does() -> None:
         assert sequence_after(row["last"], row["now"]) == row["next"]
 
 
-@pytest.mark.parametrize(
-    "failing_requests, expired_call, sent, failed_calls",
-    [([], 0, "14", []), ([2], 0, "14", [2, 3, 4]), ([1], 0, "14", [1]), ([2], 2, "144", [2])],
-    ids=["success", "error", "no-earlier-error", "no-time-limit"],
-)
-def test_merged_writes_share_a_result(
-    failing_requests: list[int], expired_call: int, sent: str, failed_calls: list[int]
-) -> None:
-    values: list[str] = []
-    failed: list[int] = []
+@pytest.mark.parametrize("row", TABLE["queues"], ids=lambda row: str(row["title"]))
+def test_concurrent_writes(row: dict[str, str]) -> None:
+    responses: dict[int, asyncio.Future[None]] = {}
+    calls: dict[int, asyncio.Task[None]] = {}
+    limits: dict[int, Seconds] = {}
+    done: list[str] = []
 
-    async def send(write: Write) -> None:
-        values.append(write.value)
-        await asyncio.sleep(0)
-        if len(values) in failing_requests:
-            raise UnavailableError("outage")
+    async def send(write: Write, limit: Seconds) -> None:
+        limits[write.sequence] = limit
+        responses[write.sequence] = asyncio.Future()
+        await responses[write.sequence]
 
-    async def add(queue: WriteQueue, number: int) -> None:
-        try:
-            await queue.add(Write(str(number), number), send, lambda: number != expired_call)
-        except UnavailableError:
-            failed.append(number)
+    def result(call: asyncio.Task[None]) -> str:
+        return "?" if not call.done() else "-" if call.exception() else "+"
 
     async def main() -> None:
-        queue = WriteQueue()
-        await asyncio.gather(*(add(queue, number) for number in range(1, 5)))
+        queue = WriteQueue(send, lambda: "cancel" in done)
+        for step in row["steps"].split():
+            done.append(step)
+            number = int(step[-1]) if step[-1].isdigit() else 0
+            if step.startswith("write"):
+                limit = partial(lambda end: end not in done, f"expire{number}")
+                calls[number] = asyncio.create_task(queue.add(Write("", number), limit))
+            elif step.startswith("store"):
+                responses[number].set_result(None)
+            elif step.startswith("fail"):
+                responses[number].set_exception(UnavailableError("outage"))
+            elif step == "wait":
+                queue._tick()
+            for _ in range(10):
+                await asyncio.sleep(0)
+        assert "".join(map(str, responses)) == row["sent"]
+        assert "".join(str(n) for n in limits if limits[n]() <= 0) == row["aborted"]
+        assert "".join(map(result, calls.values())) == row["results"]
+        assert queue.idle.is_set == ("?" not in row["results"])
 
-    asyncio.run(main())
-    assert ("".join(values), failed) == (sent, failed_calls)
+    with patch("election_agent._writes._MAX_TURN", 3600):
+        asyncio.run(main())
 
 
 async def write_all(lease: Lease, *values: str) -> list[type]:

@@ -97,6 +97,7 @@ export class Candidate {
       await Promise.allSettled(this.#jobs)
       done.abort()
       await Promise.all([renewals, report])
+      await lease.finishWrites() // without renewals, so that a write cannot prolong the lease
       unsubscribe()
       await this.session.resign(lease, outcome?.pauseMs ?? 0, !outcome || Boolean(outcome.result))
     }

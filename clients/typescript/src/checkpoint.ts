@@ -4,11 +4,10 @@ import type { CheckpointStore, Lease } from './lease.js'
 import { checkText, requireCheckpoint } from './limits.js'
 import { Monitor } from './monitor.js'
 import type { Config } from './options.js'
-import { retryDelayMs, sleep, startStopwatch, TICK_MS } from './timing.js'
-import { WriteQueue } from './write-queue.js'
+import { retryDelayMs, settlesWithin, sleep, startStopwatch, TICK_MS } from './timing.js'
+import { ABANDONED, WriteQueue } from './write-queue.js'
 
 const TIMEOUT_MS = 5000
-const ABANDONED = 'checkpoint call abandoned: no response, and the work must stop'
 const MAX_SEQUENCE_MICROS = 4e15 // leaves room below the agent's limit of 2^52
 
 let lastSequence = 0 // of this process, because a job can resume a lease with a new Lease
@@ -20,7 +19,7 @@ export function sequenceAfter(last: number, nowMicros: number): number {
 
 type Method = 'GET' | 'PUT'
 
-export type Holder = Pick<Lease, 'fencingToken' | 'remaining'>
+export type Holder = Pick<Lease, 'fencingToken' | 'remaining'> & Partial<Pick<Lease, 'isValid'>>
 
 /**
  * Returns the election's checkpoint, as seen by the holder of one lease.
@@ -64,10 +63,10 @@ export function checkpointOf(
           // No lease survives an outage of a whole term, so only this request is failing.
           // One silent connection can use up a short term, so there is always one retry.
           const hopeless = untilGraceMs() <= 0 || (isRetry && elapsed() >= config.termMs)
-          if (hopeless || !(error instanceof UnavailableError)) throw error
+          if (hopeless || signal.aborted || !(error instanceof UnavailableError)) throw error
           failures.requestFailed(error)
-          await sleep(Math.min(retryDelayMs(), untilGraceMs()))
-          if (untilGraceMs() <= 0) throw error
+          await sleep(Math.min(retryDelayMs(), untilGraceMs()), signal)
+          if (signal.aborted || untilGraceMs() <= 0) throw error
         }
       }
     } finally {
@@ -75,9 +74,11 @@ export function checkpointOf(
     }
   }
 
-  const writes = new WriteQueue(async (write, signal) => {
-    return Boolean(await call('PUT', signal, { leader, token: lease.fencingToken, ...write }))
-  })
+  const writes = new WriteQueue(
+    async (write, signal) =>
+      Boolean(await call('PUT', signal, { leader, token: lease.fencingToken, ...write })),
+    () => lease.isValid?.() === false,
+  )
 
   return {
     read: async () => (await withLimit((signal) => call('GET', signal)))?.value,
@@ -86,6 +87,10 @@ export function checkpointOf(
       checksText &&= checkText(config, 'checkpoint', value)
       const sequence = (lastSequence = sequenceAfter(lastSequence, Date.now() * 1000))
       return withLimit((signal) => writes.add({ value, sequence }, signal))
+    },
+    async finishWrites() {
+      const pending = writes.pending()
+      if (pending) await settlesWithin(pending, TIMEOUT_MS)
     },
   }
 }

@@ -31,6 +31,8 @@ export interface CheckpointStore {
   read(): Promise<string | undefined>
   /** Resolves to false if the lease has ended. */
   write(value: string): Promise<boolean>
+  /** Waits for the pending writes, at most for the time limit of one request. */
+  finishWrites?(): Promise<void>
 }
 
 /** Keeps a job's lease while the event loop is blocked. */
@@ -152,6 +154,11 @@ export class Lease {
   /** @internal Returns the error of a watchdog that has fired. */
   timedOut(): Error | undefined {
     return this.#timeout
+  }
+
+  /** @internal */
+  async finishWrites(): Promise<void> {
+    await this.#checkpoint.finishWrites?.()
   }
 
   /** @internal */

@@ -23,33 +23,33 @@ test('sequence numbers increase whatever the clock does', () => {
   for (const { last, now, next } of table.sequences) assert.equal(sequenceAfter(last, now), next)
 })
 
-const outage = new Error('outage')
-const merges = [
-  // Writes 2 to 4 wait for write 1. `sent` has the values, and `results` the outcome of each call.
-  { title: 'a success', responses: [true, true], sent: '14', results: [true, true, true, true] },
-  { title: 'a rejection', responses: [true, false], sent: '14', results: [true, false, false, false] },
-  { title: 'an error', responses: [true, outage], sent: '14', results: [true, outage, outage, outage] },
-  { title: 'no earlier error', responses: [outage, true], sent: '14', results: [outage, true, true, true] },
-  { title: 'no time limit', expired: 2, responses: [true, outage, true], sent: '144', results: [true, outage, true, true] },
-]
-
-for (const { title, expired, responses, sent, results } of merges) {
-  test(`merged writes share ${title}`, async () => {
-    let values = ''
-    const queue = new WriteQueue(async ({ value }) => {
-      const response = responses[(values += value).length - 1]
-      await settle()
-      if (response === outage) throw outage
-      return response
-    })
-    const add = (sequence) => {
-      const signal = sequence === expired ? AbortSignal.abort() : new AbortController().signal
-      return queue.add({ value: String(sequence), sequence }, signal).catch((error) => error)
+for (const { title, steps, sent, aborted, results } of table.queues) {
+  test(`concurrent writes: ${title}`, async ({ mock }) => {
+    mock.timers.enable({ apis: ['setTimeout'] })
+    const [requests, limits, outcomes] = [{}, {}, {}]
+    let isCanceled = false
+    const send = ({ sequence }, signal) => (requests[sequence] = { signal, ...Promise.withResolvers() }).promise
+    const queue = new WriteQueue(send, () => isCanceled)
+    const actions = {
+      write(n) {
+        outcomes[n] = '?'
+        limits[n] = new AbortController()
+        queue.add({ value: '', sequence: n }, limits[n].signal).then(() => (outcomes[n] = '+'), () => (outcomes[n] = '-'))
+      },
+      store: (n) => requests[n].resolve(true),
+      fail: (n) => requests[n].reject(new Error('outage')),
+      expire: (n) => limits[n].abort(),
+      wait: () => mock.timers.tick(250),
+      cancel: () => (isCanceled = true),
     }
-    const first = add(1)
-    await settle()
-    assert.deepEqual(await Promise.all([first, ...[2, 3, 4].map(add)]), results)
-    assert.equal(values, sent)
+    for (const [, action, n] of steps.matchAll(/([a-z]+)(\d?)/g)) {
+      actions[action](Number(n))
+      await settle()
+    }
+    assert.equal(Object.keys(requests).join(''), sent)
+    assert.equal(Object.keys(requests).filter((n) => requests[n].signal.aborted).join(''), aborted)
+    assert.equal(Object.values(outcomes).join(''), results)
+    assert.equal(Boolean(queue.pending()), results.includes('?'))
   })
 }
 
