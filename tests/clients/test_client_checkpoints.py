@@ -5,6 +5,7 @@ import pytest
 
 from fault_proxy import forward, hang, replace
 from harness import sdk
+from harness.electctl import Electctl
 from harness.program import wait_for
 from scenario import ask, with_asyncio
 
@@ -171,3 +172,54 @@ def test_the_last_write_passes_a_hung_one_and_precedes_the_resignation(bare_rig,
     hung, *others = proxy.sent("PUT")
     assert "1" not in [request.body["value"] for request in others]
     assert bare_rig.agent.json("GET", hung.path)[1] == {"value": "3"}
+
+
+# The work leaves a write pending, and returns when its lease is canceled.
+ABANDONS_A_WRITE = {
+    "python": ["/usr/bin/python3", "-Bc", """
+import asyncio
+from election_agent import AsyncElection
+writes = []
+async def work(lease):
+    writes.append(asyncio.create_task(lease.write_checkpoint_async("1")))
+    await asyncio.Future()
+asyncio.run(AsyncElection("job", term=3).run(work))"""],
+    "typescript": ["node", "-e", """
+const { Election } = require('election-agent-client')
+new Election('job', { termMs: 3000 }).run(async (lease) => {
+  lease.writeCheckpoint('1').catch(() => {})
+  await events.once(lease.signal, 'abort')
+})"""],
+}
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("runtime", ABANDONS_A_WRITE)
+def test_a_hung_write_does_not_fail_a_short_drain(bare_rig, runtime):
+    bare_rig.proxy.faults.update(PUT=[hang] * 9)
+    bare_rig.spawn(*ABANDONS_A_WRITE[runtime], cwd=sdk.library(runtime), ELECTION_ENDPOINTS=bare_rig.proxy.url)
+    wait_for(lambda: bare_rig.proxy.sent("PUT"), "the write")
+    code, _, err = Electctl(bare_rig.agent).run("pause", "job", "--drain=3s", "--", "true")
+    assert code == 0, err
+
+
+WRITES_AFTER_THE_WORK = """
+import asyncio, itertools
+from election_agent import AsyncElection
+writers = []
+async def write_forever(lease):
+    for number in itertools.count():
+        await lease.write_checkpoint_async(str(number))
+async def work(lease):
+    writers.extend(asyncio.create_task(write_forever(lease)) for _ in range(4))
+    await lease.write_checkpoint_async("last")
+async def main():
+    await AsyncElection("job").run(work)
+    print({str(error) for error in await asyncio.gather(*writers, return_exceptions=True)})
+asyncio.run(main())"""
+
+
+def test_tasks_that_outlive_the_work_cannot_delay_the_resignation(bare_rig):
+    program = bare_rig.spawn("/usr/bin/python3", "-Bc", WRITES_AFTER_THE_WORK, cwd=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.proxy.url)
+    assert program.ended(60) == 0, program.output
+    assert "the lease has ended" in program.output, program.output

@@ -90,7 +90,9 @@ export function checkpointOf(
     },
     async finishWrites() {
       const pending = writes.pending()
-      if (pending) await settlesWithin(pending, TIMEOUT_MS)
+      // A drain leaves no time on the lease, and can be short.
+      const limitMs = lease.remaining() > 0 ? TIMEOUT_MS : Math.min(1000, config.graceMs)
+      if (pending) await settlesWithin(pending, limitMs)
     },
   }
 }
