@@ -83,7 +83,7 @@ struct journal {
 enum journal_ending {
     JOURNAL_CLOSED,
     JOURNAL_KILLED,      /* an incomplete last line */
-    JOURNAL_HOST_FAILED, /* lines in which a sector still holds padding, and zeros in the last line */
+    JOURNAL_HOST_FAILED, /* lines in which a sector still holds padding, and zeros in an incomplete last line */
     JOURNAL_UNSYNCED     /* zeros in any line, because the host failed without `sync` */
 };
 

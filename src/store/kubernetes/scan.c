@@ -23,8 +23,10 @@ static bool on_item(struct kube_list *list, json_t *object)
         cas_cache_compare(&store->cas, lease.name, is_named ? &id : NULL, lease.version);
         kube_lease_fini(&lease);
     } else if (json_object_get(json_object_get(meta, "annotations"), LEASE_CHECKPOINT_ANNOTATION) != NULL) {
-        (void)error_set(&list->error, EA_PROTOCOL, "cannot read the checkpoint in Lease \"%.*s\": %s",
-                        STR_ARG(str_of(json_string_value(json_object_get(meta, "name")))), error.text);
+        (void)error_set(
+            &list->error, EA_PROTOCOL,
+            "cannot read the checkpoint in Lease \"%.*s\": %s; correct or delete the Lease with kubectl",
+            STR_ARG(str_of(json_string_value(json_object_get(meta, "name")))), error.text);
         return false;
     }
     return true;
