@@ -242,9 +242,19 @@ def test_the_previous_release_cannot_lead_in_an_unrelated_relation(postgres: Pos
     previous = Program().run(released("electctl"), "run", "--store", url, "--term", "2s", "other", "--", "echo", "is leading")
     try:
         previous.wait_for(lambda: "ela_records" in previous.output or "column" in previous.output, "the error")
-        assert run_job("new", url) == "skipped" and "is leading" not in previous.output
+        assert "is leading" not in previous.output
+        # Beside a table, that process has created an epoch table, so the pair looks like a restored set.
+        done = electctl("run", "--store", url, *OWN, "other", "--", "echo", "ran")
+        assert TWO_SETS in done.stderr if kind == "table" else done.stdout == "ran\n", done
     finally:
         previous.kill()
+
+
+def test_a_view_in_election_is_no_second_set(postgres: Postgres, database: str) -> None:  # noqa: F811
+    url = postgres.url(database)
+    assert job_runs(url, "--key-prefix", "public.ela")
+    postgres.sql("CREATE SCHEMA election; CREATE VIEW election.ela_records AS SELECT * FROM public.ela_records", database, "app")
+    assert TWO_SETS not in findings(url)
 
 
 def test_a_role_that_cannot_use_public_also_stops(postgres: Postgres, database: str, on: Agents) -> None:  # noqa: F811
@@ -254,7 +264,7 @@ def test_a_role_that_cannot_use_public_also_stops(postgres: Postgres, database: 
     token = campaign(agent, "job", "a", LONG)[1]["token"]
     postgres.sql("REVOKE ALL ON SCHEMA public FROM PUBLIC", database)
     agent.wait_for(lambda: extend(agent, "job", "a", LONG, token=token)[0] == 200, "a renewal")
-    postgres.sql("CREATE TABLE public.ela_records (LIKE election.ela_records)", database)
+    postgres.sql("CREATE TABLE public.ela_records (); CREATE TABLE public.ela_epoch ()", database)
     assert extend(agent, "job", "a", LONG, token=token)[0] != 200
     agent.wait_for(lambda: says(agent, TWO_SETS), "the error")
 

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.xdist_group("postgres events")
 LONG = 600000
 SESSIONS = "FROM pg_stat_activity WHERE application_name = 'election-agent'"
 REVOKED = ["pg_roles", "pg_settings", "pg_publication", "pg_publication_tables", "pg_stat_activity", "pg_stat_replication",
-           "FUNCTION pg_stat_get_activity", "FUNCTION pg_stat_get_wal_senders"]
+           "pg_attribute", "FUNCTION pg_stat_get_activity", "FUNCTION pg_stat_get_wal_senders"]
 
 
 def before_writes(server, name, statement):

@@ -303,7 +303,9 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
     (void)snprintf(sql->schema, sizeof sql->schema, "%s", pg_field(tables, chosen, TABLE_SCHEMA).p);
     bool is_own = strcmp(sql->schema, PG_OWN_SCHEMA) == 0;
     server->has_second_set = is_own && find_schema(tables, "public") >= 0;
-    server->hides_own_set = strcmp(sql->schema, "public") == 0 && find_schema(tables, PG_OWN_SCHEMA) >= 0;
+    int own = find_schema(tables, PG_OWN_SCHEMA);
+    server->hides_own_set =
+        strcmp(sql->schema, "public") == 0 && own >= 0 && pg_is_true(tables, own, TABLE_HAS_EPOCH);
     /* An unrelated relation in "public" can still be replaced by restored tables, so the watch continues. */
     bool needs_catalog =
         pg_is_true(row, 0, SERVER_DENIES_PUBLIC) || pg_is_true(row, 0, SERVER_PUBLIC_HAS_NAME);

@@ -52,12 +52,12 @@
     "\n    AND defaclnamespace IN (0, to_regnamespace('public')) AND grantee <> defaclrole GROUP BY grantee) grants" \
     "\n  WHERE who NOT IN ('anon', 'authenticated')"
 /*
- * An SQL condition that is true if the relation `c` can serve as a records table. No process can hold a lease in any
- * other relation of that name, such as a view or a table of the application.
+ * An SQL condition that is true if the relation `c` is a table beside an epoch table. No process can hold a lease in
+ * any other, such as a view or a table of the application. It avoids pg_attribute, which a database can revoke.
  */
 #define PG_IS_RECORDS_TABLE \
-    "(c.relkind IN ('r', 'p', 'f') AND EXISTS (SELECT FROM pg_attribute" \
-    "\n    WHERE attrelid = c.oid AND attname = 'version' AND atttypid = 'pg_catalog.xid8'::regtype))"
+    "(c.relkind IN ('r', 'p', 'f') AND EXISTS (SELECT FROM pg_class e WHERE e.relnamespace = c.relnamespace" \
+    "\n    AND e.relname = (left(c.relname, -length('records')) || 'epoch')::name))"
 /* Selects the records tables `c` and their schemas `n`. An unrelated relation in "public" does not hide PG_OWN_SCHEMA. */
 #define PG_RECORDS_TABLES \
     "pg_class c JOIN pg_namespace n ON n.oid = relnamespace" \
