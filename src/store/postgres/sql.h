@@ -52,8 +52,8 @@
     "\n    AND defaclnamespace IN (0, to_regnamespace('public')) AND grantee <> defaclrole GROUP BY grantee) grants" \
     "\n  WHERE who NOT IN ('anon', 'authenticated')"
 /*
- * An SQL condition that is true if the relation `c` is a table beside an epoch table. No process can hold a lease in
- * any other, such as a view or a table of the application. It avoids pg_attribute, which a database can revoke.
+ * An SQL condition that is true if the relation `c` is a table beside an epoch table. That excludes a view and a table
+ * of the application. It avoids pg_attribute, which a database can revoke.
  */
 #define PG_IS_RECORDS_TABLE \
     "(c.relkind IN ('r', 'p', 'f') AND EXISTS (SELECT FROM pg_class e WHERE e.relnamespace = c.relnamespace" \
