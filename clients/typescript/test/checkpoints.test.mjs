@@ -25,10 +25,13 @@ test('sequence numbers increase whatever the clock does', () => {
 
 for (const { title, steps, sent, aborted, results } of table.queues) {
   test(`concurrent writes: ${title}`, async ({ mock }) => {
-    mock.timers.enable({ apis: ['setTimeout'] })
+    const timers = new Set()
+    mock.method(globalThis, 'setTimeout', (fire) => timers.add(fire) && fire)
+    mock.method(globalThis, 'clearTimeout', (fire) => timers.delete(fire))
     const [requests, limits, outcomes] = [{}, {}, {}]
     let isCanceled = false
-    const send = ({ sequence }, signal) => (requests[sequence] = { signal, ...Promise.withResolvers() }).promise
+    const send = ({ sequence }, signal) =>
+      new Promise((resolve, reject) => (requests[sequence] = { signal, resolve, reject }))
     const queue = new WriteQueue(send, () => isCanceled)
     const actions = {
       write(n) {
@@ -39,7 +42,7 @@ for (const { title, steps, sent, aborted, results } of table.queues) {
       store: (n) => requests[n].resolve(true),
       fail: (n) => requests[n].reject(new Error('outage')),
       expire: (n) => limits[n].abort(),
-      wait: () => mock.timers.tick(250),
+      wait: () => [...timers].forEach((fire) => timers.delete(fire) && fire()),
       cancel: () => (isCanceled = true),
     }
     for (const [, action, n] of steps.matchAll(/([a-z]+)(\d?)/g)) {

@@ -281,7 +281,7 @@ static void a_write_doubles_its_term_if_the_lease_expires(void **state)
 {
 #define SLOW(result) {OP_CAMPAIGN, EA_##result, "{}", .takes_ms = 2500}
     static const struct {
-        int32_t term_max_ms;
+        int64_t term_max_ms;
         struct scripted_step steps[10];
         int32_t term_ms;
     } rows[] = {
@@ -300,7 +300,7 @@ static void a_write_doubles_its_term_if_the_lease_expires(void **state)
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         const struct pause_settings settings = {
-            .id = "h.00000001", .term_ms = 1000, .term_max_ms = rows[i].term_max_ms};
+            .id = "h.00000001", .term_ms = 1000, .term_max_ms = (int32_t)rows[i].term_max_ms};
         struct pause_write write = {.value = "new"};
         struct pause_lease lease;
         struct mono now = {1};

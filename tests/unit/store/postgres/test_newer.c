@@ -146,7 +146,7 @@ static void an_empty_variable_is_unset(void **state)
     static const char *const rows[][6] = {
         {URL, "PGSSLMODE", "PGUSER", "a", "prefer, no warning", ""},
         {URL, "PGSSLMODE", "PGREQUIRESSL", "1", "require, no warning", ""},
-        {URL "sslmode=disable", "PGSSLMODE", "PGUSER", "a", "disable, no warning", ""},
+        {"host=127.0.0.1 sslmode=disable", "PGSSLMODE", "PGUSER", "a", "disable, no warning", ""},
         {URL, "PGTARGETSESSIONATTRS", "PGCHANNELBINDING", "", "default, no warning", ""},
         {URL, "PGTZ", "PGUSER", "a", "default, no warning", NULL},
         {URL, "PGSERVICE", "PGUSER", "a", "default, no warning", NULL},
