@@ -142,7 +142,7 @@ final class JobRecord implements Cloneable {
     boolean succeeded = success.invokedAt != 0;
     check(succeeded == (success.finishedAt != 0), succeeded ? "finished_at" : "invoked_at");
     long dueAt = job.time("due_at");
-    // The first format has only the success. Other values with these times belong to an application.
+    // The first format has only the success. An application can store these times too.
     boolean namesHost = root.values.containsKey("host") && root.values.containsKey("candidate");
     check(dueAt != 0 || succeeded && namesHost, "due_at");
     var record = new JobRecord();
