@@ -142,7 +142,7 @@ const runner = process.argv[1] === 'shards' ? new Shards('job', 1) : new Electio
 runner.run(async (...args) => {
   const { writeCheckpoint } = args.at(-1)
   writeCheckpoint('1')
-  while (!fs.existsSync(process.env.SENT)) await timers.promises.setTimeout(10)
+  while (!fs.existsSync(process.env.SENT)) await require('timers/promises').setTimeout(10)
   writeCheckpoint('2')
   writeCheckpoint('3')
 })"""],
