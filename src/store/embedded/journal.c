@@ -25,7 +25,10 @@
 /* The file is compacted when it exceeds this size and has also doubled since the last compaction. */
 #define COMPACT_BYTES ((size_t)1024 * 1024)
 
-/* The file grows in steps of this size. A sync that changes the file's size also has to write its inode. */
+/*
+ * The file grows in steps of this size, ahead of its lines. A sync that changes the file's size also has to write its
+ * inode, and a power failure during it can leave blocks of zeros, which look like damage.
+ */
 #define PADDING_BYTES ((size_t)64 * 1024)
 
 #define DAMAGED_LINES_LOGGED 10
@@ -468,6 +471,15 @@ static void add_line(void *arg, struct str line)
     }
 }
 
+/* Returns the offset at which the padding ends, which is `at` after a failure. */
+static size_t write_padding(int fd, size_t at)
+{
+    char *padding = memset(mem_alloc(PADDING_BYTES), ' ', PADDING_BYTES);
+    ssize_t n = pwrite(fd, padding, PADDING_BYTES, (off_t)at);
+    mem_free(padding);
+    return at + (n > 0 ? (size_t)n : 0);
+}
+
 /* Without this line, the next start would use an older value, or none, and report no error. */
 static void add_if_damaged(void *arg, struct str line, uint64_t number, bool is_complete)
 {
@@ -492,6 +504,7 @@ static void compact(struct journal *journal, const struct journal_source *source
     errnum = errnum != 0 ? errnum : for_each_current_line(source, add_line, &file);
     write_pending(&file);
     buf_fini(&file.pending);
+    size_t padded_bytes = journal->sync ? write_padding(fd, file.bytes) : 0;
     errno = errnum != 0 ? errnum : file.errnum;
     if (errno == 0 && fsync(fd) == 0 && rename(new_path, journal->path) == 0) {
         if (journal->fd >= 0) {
@@ -501,7 +514,7 @@ static void compact(struct journal *journal, const struct journal_source *source
         journal->directory_synced = false;
         journal->ends_in_line = false;
         journal->bytes = file.bytes;
-        journal->padded_bytes = 0;
+        journal->padded_bytes = padded_bytes;
         journal->compacted_bytes = file.bytes;
     } else {
         report_failure(journal, "compact");
@@ -612,14 +625,12 @@ static bool open_file(struct journal *journal)
     return journal->fd >= 0 && lseek(journal->fd, (off_t)journal->bytes, SEEK_SET) >= 0;
 }
 
-/* Adds padding after `end` if the last write has used it up. A failure only makes the next syncs slower. */
+/* The sync of the append that ends at `end` also covers the new padding, before a later append needs it. */
 static void pad_file(struct journal *journal, size_t end)
 {
-    if (journal->sync && end >= journal->padded_bytes) {
-        char *padding = memset(mem_alloc(PADDING_BYTES), ' ', PADDING_BYTES);
-        ssize_t n = pwrite(journal->fd, padding, PADDING_BYTES - end % PADDING_BYTES, (off_t)end);
-        journal->padded_bytes = n > 0 ? end + (size_t)n : 0;
-        mem_free(padding);
+    if (journal->sync && end + PADDING_BYTES / 2 > journal->padded_bytes) {
+        journal->padded_bytes =
+            write_padding(journal->fd, end > journal->padded_bytes ? end : journal->padded_bytes);
     }
 }
 
