@@ -59,7 +59,8 @@ def listed(agent):
 
 
 def stored(server, table):
-    return json.loads(server.sql(f"SELECT value FROM election.{table}_records WHERE key = 'election/default/job'"))
+    """An earlier release creates its tables in public."""
+    return json.loads(server.sql(f"SET search_path = election, public; SELECT value FROM {table}_records WHERE key = 'election/default/job'"))
 
 
 @pytest.mark.parametrize("pooled", [False, pytest.param(True, marks=pytest.mark.thorough)])
