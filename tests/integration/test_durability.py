@@ -260,6 +260,35 @@ def test_a_power_failure_during_a_long_write_does_not_stop_the_start(on_disk, di
         assert read(agent.start(), "feed") in (str(seed), "%" * 1000)
 
 
+def test_lines_overwrite_only_synced_padding(on_disk, disk):
+    """A power failure while a file grows can leave zeros, which would look like damage among the lines."""
+    agent, journal = on_disk(), disk.root / "db/leases.options"
+    elections = [f"{number:0200}" for number in range(400)]
+    assert campaign(agent, "feed", "a", TERM)[0] == 200
+    disk.hang.touch()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(write, agent, "feed", "first")
+        wait_for(lambda: journal.exists() and journal.stat().st_size, "the padding")
+        is_unwritten = journal.read_bytes().isspace()
+        disk.hang.unlink()
+    assert is_unwritten
+    for election in elections:
+        assert campaign(agent, election, "a", TERM, metadata="m")[0] == 200
+    for election in elections:  # These lines need no sync.
+        assert resign(agent, election, "a")[0] == 200
+        assert len(journal.read_bytes().rstrip()) <= len(disk.synced(journal))
+
+
+def test_zeros_after_the_padding_cause_no_warning(on_disk, disk):
+    agent = on_disk()
+    assert campaign(agent, "feed", "a", TERM)[0] == write(agent, "feed", "1")[0] == 200
+    agent.kill()
+    disk.lose_power()
+    with open(disk.root / "db/leases.options", "ab") as journal:
+        journal.write(bytes(4096))
+    assert read(agent.start(), "feed") == "1" and not says(agent, "skipping")
+
+
 @pytest.mark.timed
 def test_all_threads_share_the_commits_of_a_slow_disk(on_disk, disk):
     """Otherwise, the threads take turns, and each request waits for twice as many commits."""

@@ -363,8 +363,12 @@ static void check_line(void *arg, struct str line, uint64_t number, bool is_comp
     if (is_intact(line)) {
         return;
     }
-    bool has_zeros = memchr(line.p, '\0', line.n) != NULL;
-    if (check->ending != JOURNAL_CLOSED && !is_complete && !has_zeros) {
+    const char *zero = memchr(line.p, '\0', line.n);
+    bool has_zeros = zero != NULL;
+    if (check->ending >= JOURNAL_HOST_FAILED && !is_complete && has_zeros && zero != line.p &&
+        is_padding(str_from(line.p, (size_t)(zero - line.p)))) {
+        /* The padding was being extended. The last line before it is intact. */
+    } else if (check->ending != JOURNAL_CLOSED && !is_complete && !has_zeros) {
         log_info("store", "skipping an incomplete last line of the options file",
                  LOG_TEXT("file", check->path), LOG_STR("election", logged_name_of(line)));
     } else if (check->ending >= JOURNAL_HOST_FAILED &&
@@ -471,15 +475,6 @@ static void add_line(void *arg, struct str line)
     }
 }
 
-/* Returns the offset at which the padding ends, which is `at` after a failure. */
-static size_t write_padding(int fd, size_t at)
-{
-    char *padding = memset(mem_alloc(PADDING_BYTES), ' ', PADDING_BYTES);
-    ssize_t n = pwrite(fd, padding, PADDING_BYTES, (off_t)at);
-    mem_free(padding);
-    return at + (n > 0 ? (size_t)n : 0);
-}
-
 /* Without this line, the next start would use an older value, or none, and report no error. */
 static void add_if_damaged(void *arg, struct str line, uint64_t number, bool is_complete)
 {
@@ -504,7 +499,6 @@ static void compact(struct journal *journal, const struct journal_source *source
     errnum = errnum != 0 ? errnum : for_each_current_line(source, add_line, &file);
     write_pending(&file);
     buf_fini(&file.pending);
-    size_t padded_bytes = journal->sync ? write_padding(fd, file.bytes) : 0;
     errno = errnum != 0 ? errnum : file.errnum;
     if (errno == 0 && fsync(fd) == 0 && rename(new_path, journal->path) == 0) {
         if (journal->fd >= 0) {
@@ -514,7 +508,7 @@ static void compact(struct journal *journal, const struct journal_source *source
         journal->directory_synced = false;
         journal->ends_in_line = false;
         journal->bytes = file.bytes;
-        journal->padded_bytes = padded_bytes;
+        journal->padded_bytes = 0;
         journal->compacted_bytes = file.bytes;
     } else {
         report_failure(journal, "compact");
@@ -625,13 +619,19 @@ static bool open_file(struct journal *journal)
     return journal->fd >= 0 && lseek(journal->fd, (off_t)journal->bytes, SEEK_SET) >= 0;
 }
 
-/* The sync of the append that ends at `end` also covers the new padding, before a later append needs it. */
-static void pad_file(struct journal *journal, size_t end)
+/* Extends the padding beyond `end` if necessary. Returns true if the file has grown, which the caller must sync. */
+static bool pad_file(struct journal *journal, size_t end)
 {
-    if (journal->sync && end + PADDING_BYTES / 2 > journal->padded_bytes) {
-        journal->padded_bytes =
-            write_padding(journal->fd, end > journal->padded_bytes ? end : journal->padded_bytes);
+    if (!journal->sync || end <= journal->padded_bytes) {
+        return false;
     }
+    size_t at = journal->padded_bytes > journal->bytes ? journal->padded_bytes : journal->bytes;
+    size_t wanted = end + PADDING_BYTES - end % PADDING_BYTES - at;
+    char *padding = memset(mem_alloc(wanted), ' ', wanted);
+    ssize_t n = pwrite(journal->fd, padding, wanted, (off_t)at);
+    mem_free(padding);
+    journal->padded_bytes = n > 0 ? at + (size_t)n : journal->padded_bytes;
+    return n > 0;
 }
 
 /* Removes the padding, and whatever a failed append has left. */
@@ -648,12 +648,13 @@ int journal_append(struct journal *journal, struct str lines, bool needs_sync)
     }
     struct str separator = journal->ends_in_line ? STR("\n") : STR("");
     size_t end = journal->bytes + separator.n + lines.n;
-    bool written = file_write_all(journal->fd, separator.p, separator.n) &&
+    size_t synced_bytes = journal->padded_bytes;
+    /* Lines overwrite only synced padding. Usually an earlier append has added it, with its own sync. */
+    bool has_grown = pad_file(journal, end + PADDING_BYTES / 2);
+    bool written = (!has_grown || end <= synced_bytes || sync_file(journal)) &&
+                   file_write_all(journal->fd, separator.p, separator.n) &&
                    file_write_all(journal->fd, lines.p, lines.n);
-    if (written) {
-        pad_file(journal, end);
-    }
-    if (!written || (journal->sync && needs_sync && !sync_file(journal))) {
+    if (!written || (journal->sync && (needs_sync || has_grown) && !sync_file(journal))) {
         int errnum = report_failure(journal, "write");
         truncate_file(journal); /* a partial line would corrupt the next one */
         journal->ends_in_line =

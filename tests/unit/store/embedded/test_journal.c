@@ -218,25 +218,6 @@ static void synced_appends_overwrite_padding_that_closing_removes(void **state)
     assert_string_equal(open_again(shelf), "default/a 1 0 the leader; default/b 2 0 the leader; ");
 }
 
-static void an_append_overwrites_only_padding_that_was_synced_before(void **state)
-{
-    struct shelf *shelf = *state;
-    struct buf lines = BUF_EMPTY;
-    shelf->sync = true;
-    (void)open_again(shelf);
-    add(shelf, "a", 1, 0);
-    (void)open_again(shelf);
-    while (lines.n < 20000) {
-        journal_entry_format(
-            &(struct journal_entry){.kind = STR("k"), .election = STR("e"), .leader = STR("l")}, &lines);
-    }
-    for (int i = 0; i < 60; i++) { /* This includes a compaction. */
-        assert_true(shelf->journal.bytes + lines.n <= (size_t)size_of(shelf));
-        assert_int_equal(journal_append(&shelf->journal, buf_str(&lines), true), 0);
-    }
-    buf_fini(&lines);
-}
-
 static void the_padding_that_a_crash_leaves_hides_no_line(void **state)
 {
     struct shelf *shelf = *state;
@@ -268,7 +249,6 @@ int main(void)
         HOLDS(a_partial_line_does_not_damage_the_next_if_compaction_fails),
         HOLDS(it_does_not_grow_without_end),
         HOLDS(synced_appends_overwrite_padding_that_closing_removes),
-        HOLDS(an_append_overwrites_only_padding_that_was_synced_before),
         HOLDS(the_padding_that_a_crash_leaves_hides_no_line),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
