@@ -43,6 +43,25 @@ export async function json(method, path, body, wait = 0) {
   return (await ask(method, path, { body, signal: AbortSignal.timeout(SOON + wait) })).json();
 }
 
+/**
+ * Returns the rows of all pages of a list, or fails.
+ * @param {string} list The path, which is also the member that has the rows.
+ * @param {Record<string, string>} [query]
+ */
+export async function listAll(list, query = {}) {
+  const rows = [];
+  const tokens = new Set();
+  let token = '';
+  do {
+    if (tokens.has(token)) throw new Error('the same page arrived twice; if a proxy is in the path, disable its cache and let it forward the query string');
+    tokens.add(token);
+    const page = await json('GET', `${list}?${new URLSearchParams({ ...query, page_size: '1000', page_token: token })}`);
+    rows.push(...page[list]);
+    token = page.next_page_token;
+  } while (token);
+  return rows;
+}
+
 // A browser takes "." and ".." for folders: such elections can't be asked for by a path.
 export const reachable = (name) => name !== '.' && name !== '..';
 

@@ -1,5 +1,5 @@
 // The table of jobs. Job records have no event stream, so they are polled.
-import { json } from './api.js';
+import { listAll } from './api.js';
 import { by, h, link, say } from './dom.js';
 import { jobColumns, jobTexts } from './job.js';
 import { patch } from './patch.js';
@@ -37,12 +37,7 @@ export class Jobs {
     const found = new Map();
     let failure = '';
     try {
-      let token = '';
-      do {
-        const page = await json('GET', `jobs?page_size=1000&page_token=${encodeURIComponent(token)}`);
-        for (const job of page.jobs) found.set(`${job.kind}/${job.election}`, job);
-        token = page.next_page_token;
-      } while (token);
+      for (const job of await listAll('jobs')) found.set(`${job.kind}/${job.election}`, job);
       this.elections.setJobs(found);
     } catch (error) {
       failure = `Cannot list the jobs: ${error.message}`;

@@ -1,6 +1,6 @@
 // Finds the shard groups among the elections, and shows each as a row that opens into a grid.
 // Names and owners follow src/core/shards. The Elections object owns the groups.
-import { json } from './api.js';
+import { json, listAll } from './api.js';
 import { clock, dot, h, link, nthHue, pauseHost, say } from './dom.js';
 import { patch } from './patch.js';
 
@@ -92,13 +92,8 @@ export async function readHoldOffs({ kind, name, shards }) {
 
 /** @param {Group} group */
 export async function readCheckpoints({ kind, name, shards }) {
-  const values = new Map();
-  let token = '';
-  do { // Earlier shard counts can fill a page.
-    const page = await json('GET', `checkpoints?${new URLSearchParams({ kind, prefix: `${name}.`, page_size: '1000', page_token: token })}`);
-    for (const { election, value } of page.checkpoints) values.set(election, value);
-    token = page.next_page_token;
-  } while (token);
+  const rows = await listAll('checkpoints', { kind, prefix: `${name}.` });
+  const values = new Map(rows.map(({ election, value }) => [election, value]));
   for (const shard of shards) shard.checkpoint = values.get(shard.name);
 }
 

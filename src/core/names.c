@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <stdbool.h>
 
+#include "core/message_texts.h"
+
 #define SUFFIX_DIGITS_MIN 6
 
 static bool is_kind_char(char c)
@@ -51,7 +53,7 @@ static enum err check_bounds(const char *field, int64_t v, int64_t min, int64_t 
     if (v < min || v > max) {
         const char *missing = v == 0 ? " or missing" : ""; /* protobuf decodes a missing number as 0 */
         return error_set(error, EA_INVALID,
-                         "%s: must be between %" PRId64 " and %" PRId64 "%s, got %" PRId64 "%s", field, min,
+                         "%s" FIELD_SEPARATOR "must be between %" PRId64 " and %" PRId64 "%s, got %" PRId64 "%s", field, min,
                          max, unit, v, missing);
     }
     return EA_OK;

@@ -23,6 +23,9 @@
  */
 #define NAME_DISPUTED "election-agent:disputed"
 
+/* The start of the name under which an agent holds a lease while it deletes a checkpoint. */
+#define NAME_DELETING_PREFIX "election-agent/deleting."
+
 /*
  * Checks that a kind has 1 to 63 characters from A-Z a-z 0-9 . _ -. The caller must replace an empty kind
  * with KIND_DEFAULT first.

@@ -11,6 +11,3 @@
  * exited. No candidate has this name.
  */
 #define SUCCESSOR_EXITING "election-agent/exiting"
-
-/* The start of the error message with which an overloaded agent rejects a request that it has not executed. */
-#define OVERLOAD_PREFIX "overloaded: "

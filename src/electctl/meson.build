@@ -56,6 +56,7 @@ electctl_lib = static_library(
     'job_commands/step.c',
     'leaders.c',
     'output.c',
+    'paging.c',
     'pause/child.c',
     'pause/hold.c',
     'pause/holder.c',

@@ -255,6 +255,12 @@ json_t *output_json_error(enum err err, struct str message)
     return json_pack("{s:s,s:o}", "code", err_name(err), "message", output_json_string(message));
 }
 
+void output_set_error(struct ctl_response *response, enum err err, struct str message)
+{
+    response_fini(response);
+    *response = (struct ctl_response){.result = err, .json = output_json_error(err, message)};
+}
+
 void output_json(const json_t *value)
 {
     char *text = json_dumps(value, JSON_COMPACT);

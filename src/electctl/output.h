@@ -77,6 +77,9 @@ json_t *output_json_time(struct wall at);
 /* Returns a new JSON object in the format of the agent's error responses. */
 json_t *output_json_error(enum err err, struct str message);
 
+/* Replaces a response with an error. `message` must not point into the response. Prints nothing. */
+void output_set_error(struct ctl_response *response, enum err err, struct str message);
+
 /* Prints `value` to standard output as one line. */
 void output_json(const json_t *value);
 

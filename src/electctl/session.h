@@ -44,13 +44,9 @@ enum err session_list_jobs(struct ctl_session *session);
 const char *describe_block(const struct ctl_response *response, char out[BLOCK_TEXT_BYTES]);
 
 /*
- * Reads a page of ListLeaders, and prints the error if that fails. `prefix` narrows the permission that an agent
- * requires, and the page can also contain other names. `page_token` must not point into the last response.
+ * Reads a page of OP_LIST, or on a store also of OP_KINDS. `prefix` narrows the permission that an agent requires,
+ * and the page can also contain other names. request->after must not point into the last response. Prints nothing.
  */
-enum outcome session_list_leaders(struct ctl_session *session, struct str prefix, struct str page_token,
-                                  uint32_t page_size);
-
-/* The same for an OP_LIST request, or on a store also OP_KINDS. Prints nothing. */
 void session_read_page(struct ctl_session *session, const struct election_request *request,
                        struct str prefix);
 

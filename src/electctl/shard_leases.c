@@ -1,46 +1,52 @@
 #include "electctl/shard_leases.h"
 
+#include "electctl/paging.h"
+
 #define PAGE_SIZE   600 /* large enough for all shards and slots of the largest group */
 #define RETRY_MS    200
 #define RETRIES_MAX 50
 
-/* Waits for a rate limit, which a listing of many groups can reach. */
-static enum outcome read_page(struct ctl_session *session, struct str prefix, struct str after)
+struct group_listing {
+    struct ctl_session *session;
+    struct str group;
+    struct str prefix; /* With this prefix, the caller needs permission only for the group. */
+    struct arena *arena;
+};
+
+static void read_page(void *user, const struct election_request *request, size_t n_read)
 {
-    const struct election_request request = {
-        .op = OP_LIST, .kind = str_of(session->kind), .after = after, .page_size = PAGE_SIZE};
-    session_read_page(session, &request, prefix);
+    const struct group_listing *listing = user;
+    struct ctl_session *session = listing->session;
+    session_read_page(session, request, listing->prefix);
+    /* A listing of many groups can reach a rate limit. */
     for (int i = 0; i < RETRIES_MAX && session->response.status == err_http(EA_EXHAUSTED); i++) {
         session_wait(session, RETRY_MS);
-        session_read_page(session, &request, prefix);
+        session_read_page(session, request, listing->prefix);
     }
-    return output_failure(&session->response, session->invocation->global->output);
+    /* ListLeaders accepts an election name as its page token, so the listing can skip other names with the prefix. */
+    if (response_text(&session->response, "next_page_token")[0] != '\0') {
+        const json_t *page = json_object_get(session->response.json, "leaders");
+        struct str last = str_of(object_text(json_array_get(page, json_array_size(page) - 1), "election"));
+        struct str next = shard_group_next_page(listing->group, last, listing->arena);
+        (void)json_object_set_new(session->response.json, "next_page_token", output_json_string(next));
+    }
 }
 
-/*
- * ListLeaders accepts an election name as its page token, so the listing can skip other names with the group's
- * prefix. With `prefix`, the caller needs permission only for the group.
- */
 enum outcome shard_leases_list(struct ctl_session *session, struct str group, json_t *leaders,
                                struct arena *arena)
 {
-    struct str after = shard_group_next_page(group, STR(""), arena);
-    struct str prefix = arena_format(arena, "%.*s.", STR_ARG(group));
-    while (after.n > 0) {
-        enum outcome outcome = read_page(session, prefix, after);
-        if (outcome != OUTCOME_SUCCESS) {
-            return outcome;
-        }
-        json_t *page = json_object_get(session->response.json, "leaders");
-        struct str last = str_of(object_text(json_array_get(page, json_array_size(page) - 1), "election"));
-        if (str_cmp(last, after) <= 0) {
-            break; /* the page is empty, or a cache has repeated the previous page */
-        }
-        (void)json_array_extend(leaders, page);
-        bool more = response_text(&session->response, "next_page_token")[0] != '\0';
-        after = more ? shard_group_next_page(group, last, arena) : STR("");
-    }
-    return OUTCOME_SUCCESS;
+    struct group_listing listing = {.session = session,
+                                    .group = group,
+                                    .prefix = arena_format(arena, "%.*s.", STR_ARG(group)),
+                                    .arena = arena};
+    const struct election_request request = {.op = OP_LIST,
+                                             .kind = str_of(session->kind),
+                                             .after = shard_group_next_page(group, STR(""), arena),
+                                             .page_size = PAGE_SIZE};
+    json_t *rows = paging_list(request, "leaders", read_page, &listing, &session->response);
+    (void)json_array_extend(leaders, rows);
+    json_decref(rows);
+    return output_failure(&session->response, session->invocation->global->output);
 }
 
 const struct shard_plan *shard_leases_plan(struct str group, const json_t *leaders, struct arena *arena)

@@ -7,10 +7,10 @@
 #include <inttypes.h>
 
 #include "base/random.h"
+#include "core/message_texts.h"
 #include "core/names.h"
 
-#define NAME_PREFIX "election-agent/deleting."
-#define TERM_MS     5000 /* how long the election stays blocked if the resignation fails */
+#define TERM_MS 5000 /* how long the election stays blocked if the resignation fails */
 
 struct checkpoint_deletion {
     struct store *store;
@@ -99,7 +99,7 @@ static void on_campaigned(struct election_request *step)
                       on_read); /* Another leader can have written since the first read. */
         submit(self);
     } else if (step->blocked == BLOCK_LOCK_DELAY) {
-        finish(self, EA_HELD, STR("checkpoint not deleted: the election is in its lock delay; retry later"));
+        finish(self, EA_HELD, STR("checkpoint not deleted: the election is in its " LOCK_DELAY_TEXT "; retry later"));
     } else {
         finish(self, EA_HELD,
                arena_format(
@@ -119,7 +119,7 @@ static void on_found(struct election_request *step)
     }
     struct rng rng;
     rng_seed_system(&rng);
-    self->holder = arena_format(step->arena, NAME_PREFIX "%016" PRIx64, rng_next(&rng));
+    self->holder = arena_format(step->arena, NAME_DELETING_PREFIX "%016" PRIx64, rng_next(&rng));
     struct election_request *campaign = prepare(self, OP_CAMPAIGN, on_campaigned);
     campaign->candidate = self->holder;
     campaign->term_ms = TERM_MS;

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "api/call/worker.h"
-#include "core/placeholders.h"
+#include "core/message_texts.h"
 
 #define OVERLOAD_STORE_TEXT OVERLOAD_PREFIX "too many requests are waiting for the store; retry with backoff"
 #define OVERLOAD_CPU_TEXT   OVERLOAD_PREFIX "the agent is short of CPU time; retry with backoff"

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "core/message_texts.h"
 #include "core/pause_name.h"
 #include "electctl/checkpoints/file.h"
 #include "electctl/checkpoints/list.h"
@@ -82,7 +83,7 @@ static const char *advice_for(const struct checkpoint_task *task, enum err err)
     if (err == EA_BAD_METHOD) {
         return "; the address is read-only, like that of a monitor; use --store";
     }
-    if (err == EA_INVALID && str_starts(str_of(task->lease->error.text), STR("term:"))) {
+    if (err == EA_INVALID && message_rejects_field(str_of(task->lease->error.text), STR("term"))) {
         return "; use --term";
     }
     if (err == EA_NOT_FOUND && task->write.result == PAUSE_WRITE_FAILED) {
@@ -112,8 +113,8 @@ static bool is_stalled(const struct pause_lease *lease)
 {
     const char *text = lease->error.text;
     return pause_id(str_of(lease->leader)).n > 0 ||
-           (lease->error.code != EA_OK && strstr(text, "hold-off") == NULL &&
-            strstr(text, "lock delay") == NULL);
+           (lease->error.code != EA_OK && strstr(text, HOLD_OFF_TEXT) == NULL &&
+            strstr(text, LOCK_DELAY_TEXT) == NULL);
 }
 
 static enum outcome check_wait(struct checkpoint_batch *batch, struct checkpoint_task *task, struct mono now)

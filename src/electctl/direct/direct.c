@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "client/settings.h"
+#include "core/message_texts.h"
 #include "core/peer_message.h"
 #include "electctl/destination/settings.h"
 #include "electctl/direct/json.h"
@@ -186,7 +187,7 @@ static void drain(struct direct *direct, const struct election_request *handover
     enum err err = submit(direct, &campaign, OP_INFO);
     if (direct->request.blocked == BLOCK_HOLD_OFF) {
         fail(direct, EA_UNAVAILABLE,
-             "handover rejected: the election is in its hold-off; see electctl elect info");
+             "handover rejected: the election is in its " HOLD_OFF_TEXT "; see electctl elect info");
         return;
     }
     if (err != EA_OK && err != EA_NOT_FOUND) {
@@ -243,7 +244,7 @@ static enum err check_handover(const struct election_request *request, struct er
         err = name_check("--from", request->from, error);
     }
     if (err == EA_OK && (request->term_ms < TERM_MIN_MS || request->term_ms > TERM_MAX_MS)) {
-        err = error_set(error, EA_INVALID, "term: must be between %d and %d milliseconds, got %d",
+        err = error_set(error, EA_INVALID, "term" FIELD_SEPARATOR "must be between %d and %d milliseconds, got %d",
                         TERM_MIN_MS, TERM_MAX_MS, request->term_ms);
     }
     return err;

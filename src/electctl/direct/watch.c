@@ -1,7 +1,9 @@
 #include "electctl/direct/watch.h"
 
 #include "base/mem.h"
+#include "core/message_texts.h"
 #include "electctl/direct/json.h"
+#include "electctl/paging.h"
 
 #define PAGE_SIZE 1000
 #define WAIT_MS   100
@@ -64,18 +66,17 @@ static void add_leader(struct store_watch *watch, struct str kind, const char *l
     (void)json_array_append_new(watch->snapshot, direct_json_event("leads", &event));
 }
 
-/* Returns the rows of all pages. A failure is left in the response. */
+static void read_page(void *user, const struct election_request *request, size_t n_read)
+{
+    struct store_watch *watch = user;
+    direct_election(watch->direct, request, &(struct agent_request_fields){0}, watch->response);
+}
+
+/* A failure is left in the response. */
 static json_t *read_list(struct store_watch *watch, enum election_op op, struct str kind)
 {
-    json_t *rows = json_array();
-    do {
-        const json_t *last = json_array_get(rows, json_array_size(rows) - 1);
-        const struct election_request request = {
-            .op = op, .kind = kind, .after = str_of(object_text(last, "election")), .page_size = PAGE_SIZE};
-        direct_election(watch->direct, &request, &(struct agent_request_fields){0}, watch->response);
-        (void)json_array_extend(rows, json_object_get(watch->response->json, "leaders"));
-    } while (response_text(watch->response, "next_page_token")[0] != '\0');
-    return rows;
+    const struct election_request request = {.op = op, .kind = kind, .page_size = PAGE_SIZE};
+    return paging_list(request, "leaders", read_page, watch, watch->response);
 }
 
 static void read_kind(struct store_watch *watch, struct str kind)
@@ -113,7 +114,7 @@ static void read_election(struct store_watch *watch)
         /* The leader is unknown, and its next renewal causes no event. */
         response->result = EA_UNAVAILABLE;
         (void)json_object_set_new(response->json, "message",
-                                  json_string("the election is in its hold-off; see electctl elect info"));
+                                  json_string("the election is in its " HOLD_OFF_TEXT "; see electctl elect info"));
     } else {
         add_marker(watch, "vacant");
     }

@@ -3,6 +3,8 @@
 #include <poll.h>
 #include <stdarg.h>
 
+#include "core/message_texts.h"
+
 #define OUTAGE_MAX_MS 120000
 /* The missed runs start when a hold-off ends, and a pause should precede them. */
 #define HOLD_OFF_POLL_MS 25
@@ -25,7 +27,6 @@ static void add_unescaped(struct buf *out, const char *text)
 
 enum err jobs_fail(struct ctl_job *job, enum err err, const char *format, ...)
 {
-    struct ctl_response *response = &job->session->connection.response;
     char reason[ELECTION_TEXT_BYTES];
     struct buf text = BUF_EMPTY;
     va_list arguments;
@@ -35,8 +36,7 @@ enum err jobs_fail(struct ctl_job *job, enum err err, const char *format, ...)
     buf_format(&text, "cannot %s job \"", job->session->verb);
     add_name(&text, job, add_unescaped);
     buf_format(&text, "\": %s", reason);
-    response_fini(response);
-    *response = (struct ctl_response){.result = err, .json = output_json_error(err, buf_str(&text))};
+    output_set_error(&job->session->connection.response, err, buf_str(&text));
     buf_fini(&text);
     return err;
 }
@@ -153,7 +153,7 @@ static bool is_in_hold_off(struct ctl_job *job)
 {
     struct ctl_response *response = &job->session->connection.response;
     struct ctl_response previous = *response;
-    if (strstr(response_text(response, "message"), "hold-off") != NULL) {
+    if (strstr(response_text(response, "message"), HOLD_OFF_TEXT) != NULL) {
         return true;
     }
     *response = (struct ctl_response){.json = NULL};

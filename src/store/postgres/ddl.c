@@ -1,5 +1,6 @@
 /* Creates or upgrades the tables, while other processes may be doing the same. */
 #include "base/log.h"
+#include "core/message_texts.h"
 #include "store/postgres/internal.h"
 
 /* clang-format off */
@@ -58,7 +59,7 @@ void pg_ddl_report_creation(const struct postgres *pg, PGresult *const *results,
     } else if (existing.n > 0) {
         log_warning("postgres",
                     "tables created beside another store; check the key prefix and the schema, because "
-                    "candidates in different stores cause split brain",
+                    "candidates in different stores cause " SPLIT_BRAIN_TEXT,
                     LOG_TEXT("prefix", pg->sql.prefix), LOG_TEXT("schema", pg->sql.schema),
                     LOG_STR("existing", existing));
     }

@@ -21,6 +21,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
+#include "core/message_texts.h"
 
 #define OLDEST_VERSION              130000
 #define SCHEMA_PUBLICATIONS_VERSION 150000
@@ -331,7 +332,7 @@ bool pg_server_has_one_store(const struct pg_server *server, const struct pg_sql
         pg_failure_set(failure, PG_PERMANENT,
                        "tables exist in two schemas: %s_records is in " PG_OWN_SCHEMA
                        " and in public, so candidates "
-                       "can use different ones and cause split brain; stop all candidates, and drop one set "
+                       "can use different ones and cause " SPLIT_BRAIN_TEXT "; stop all candidates, and drop one set "
                        "(docs/stores/postgresql.md#two-sets-of-tables)",
                        pg_sql_base(sql));
     }

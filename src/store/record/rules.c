@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/lease.h"
+#include "core/message_texts.h"
 #include "core/peer_message.h"
 #include "core/write_order.h"
 #include "store/record/holdoff.h"
@@ -344,7 +345,7 @@ bool rules_decide(const struct cas_view *view, struct election_request *request,
         election_request_block(request, BLOCK_HOLD_OFF, until);
         request->reason =
             arena_format(request->arena,
-                         "election is in its hold-off: the database may have lost leases in a crash, "
+                         "election is in its " HOLD_OFF_TEXT ": the database may have lost leases in a crash, "
                          "failover or restore; retry in %" PRId64 " ms",
                          round_up_ms(view, mono_sub(until, now)));
         return finish(&d, EA_UNAVAILABLE);

@@ -10,6 +10,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "core/message_texts.h"
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/metadata/versioned_field.h"
 #include "store/redis/worker/broadcast.h"
@@ -43,7 +44,7 @@ static void on_other_prefix_reply(void *user, const struct resp_value *value)
     struct redis_store *store = user;
     if (value->type == RESP_STRING && store->redis.other_prefix != NULL) {
         log_warning("redis",
-                    "split brain: this election also has a leader under another key prefix; configure the "
+                    SPLIT_BRAIN_TEXT ": this election also has a leader under another key prefix; configure the "
                     "same prefix everywhere",
                     LOG_STR("prefix", store->deployment.keys.prefix),
                     LOG_TEXT("other_prefix", store->redis.other_prefix));

@@ -10,6 +10,7 @@
 #include <inttypes.h>
 
 #include "core/lease.h"
+#include "core/message_texts.h"
 #include "store/redis/quorum/internal.h"
 
 /*
@@ -184,7 +185,7 @@ static void reject(struct quorum *q, struct attempt *a, int64_t wait_ms)
         request->arena == NULL
             ? str_of(cause)
             : arena_format(request->arena,
-                           "hold-off: %s, so leases can be renewed but not granted; retry in %" PRId64 " s",
+                           HOLD_OFF_TEXT ": %s, so leases can be renewed but not granted; retry in %" PRId64 " s",
                            cause, wait_ms / 1000 + 1);
     campaign_queue_leave(q, a);
 }

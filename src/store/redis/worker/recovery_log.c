@@ -1,6 +1,7 @@
 #include "store/redis/worker/recovery_log.h"
 
 #include "base/log.h"
+#include "core/message_texts.h"
 
 void recovery_log_decision(void *arg, const struct quorum_decision *decision)
 {
@@ -22,7 +23,7 @@ void recovery_log_dispute(void *arg, const struct quorum_dispute *dispute)
     const struct quorum_names *names = dispute->names;
     if (dispute->is_blocked) {
         log_warning(
-            "redis", "election is blocked until a disputed lease expires", LOG_STR("kind", names->kind),
+            "redis", "election is blocked until a " DISPUTED_LEASE_TEXT " expires", LOG_STR("kind", names->kind),
             LOG_STR("election", names->election), LOG_STR("holder", names->candidate),
             LOG_UINT("remaining_ms", (uint64_t)dispute->left_ms),
             LOG_TEXT("why",
