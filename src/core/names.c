@@ -53,8 +53,9 @@ static enum err check_bounds(const char *field, int64_t v, int64_t min, int64_t 
     if (v < min || v > max) {
         const char *missing = v == 0 ? " or missing" : ""; /* protobuf decodes a missing number as 0 */
         return error_set(error, EA_INVALID,
-                         "%s" FIELD_SEPARATOR "must be between %" PRId64 " and %" PRId64 "%s, got %" PRId64 "%s", field, min,
-                         max, unit, v, missing);
+                         "%s" FIELD_SEPARATOR "must be between %" PRId64 " and %" PRId64 "%s, got %" PRId64
+                         "%s",
+                         field, min, max, unit, v, missing);
     }
     return EA_OK;
 }
@@ -78,4 +79,11 @@ struct str name_stem(struct str candidate)
     }
     bool has_suffix = n > 1 && candidate.p[n - 1] == '.' && candidate.n - n >= SUFFIX_DIGITS_MIN;
     return has_suffix ? str_from(candidate.p, n - 1) : candidate;
+}
+
+bool name_is_supplied_client(struct str candidate)
+{
+    /* The exact lengths exclude a process ID, and a time in seconds or milliseconds. */
+    size_t digits = candidate.n - name_stem(candidate).n - 1;
+    return (digits == 8 || digits == 12 || digits == 16) && !str_starts(candidate, STR(NAME_ELECTCTL_PREFIX));
 }

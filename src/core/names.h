@@ -23,6 +23,9 @@
  */
 #define NAME_DISPUTED "election-agent:disputed"
 
+/* The start of the names under which electctl holds leases of its own, as for a pause. They do no work. */
+#define NAME_ELECTCTL_PREFIX "electctl/"
+
 /* The start of the name under which an agent holds a lease while it deletes a checkpoint. */
 #define NAME_DELETING_PREFIX "election-agent/deleting."
 
@@ -46,6 +49,12 @@ enum err name_check_holder(const char *field, struct str name, struct error *err
  * hexadecimal digits. By default, the rest is the host name.
  */
 struct str name_stem(struct str candidate);
+
+/*
+ * Whether a name has the suffix of `electctl run`, a library or the sidecar. These clients send the fencing token
+ * with each request for their own lease, and stop renewing at the first rejection that they receive.
+ */
+bool name_is_supplied_client(struct str candidate);
 
 /* Checks that min <= v <= max. The error message states the field, the value and the bounds. */
 enum err range_check(const char *field, int64_t v, int64_t min, int64_t max,

@@ -24,7 +24,8 @@ json_t *paging_list(struct election_request request, const char *member, paging_
             fail(response, member, "the response is not from an election agent; check --host");
         } else if (json_object_get(tokens, next) != NULL) {
             fail(response, member,
-                 "the same page arrived twice; if a proxy is in the path, disable its cache and let it forward "
+                 "the same page arrived twice; if a proxy is in the path, disable its cache and let it "
+                 "forward "
                  "the query string");
         } else {
             (void)json_object_set(tokens, next, json_object_get(response->json, "next_page_token"));

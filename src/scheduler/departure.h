@@ -1,6 +1,6 @@
 /*
  * The leases that a handover with drain is ending, at this agent or another. An entry serves two rules of
- * DESIGN.md: the lease is extended once for the drain (H1), and after a step-down, the former leader's
+ * DESIGN.md: the lease is extended for the drain (H1), and after a step-down, the former leader's
  * replica campaigns last (H2).
  *
  * The table owns its entries. Pure logic, and private to src/scheduler; any thread that holds the scheduler's
@@ -17,11 +17,13 @@
 struct departure {
     struct election_key key;
     struct list by_time;
-    uint64_t token;         /* The fencing token of the lease that is ending. */
-    uint64_t leader_hash;   /* Of its leader's name, or 0 while that is unknown. */
-    uint64_t replica_hash;  /* Of that name without its suffix. */
-    struct mono updated_at; /* The last sign of the handover. */
-    struct mono vacant_at;  /* When the pause began, or MONO_NEVER. */
+    uint64_t token;                /* The fencing token of the lease that is ending. */
+    uint64_t leader_hash;          /* Of its leader's name, or 0 while that is unknown. */
+    uint64_t replica_hash;         /* Of that name without its suffix. */
+    struct mono updated_at;        /* The last sign of the handover. */
+    struct mono vacant_at;         /* When the pause began, or MONO_NEVER. */
+    struct mono first_extended_at; /* These two are valid with `is_extended`. */
+    struct mono extended_at;
     bool is_step_down;
     bool is_local;    /* This agent has told the leader to stop. */
     bool is_extended; /* This agent has extended the lease for the drain. */

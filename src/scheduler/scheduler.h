@@ -52,10 +52,11 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
 /*
  * Call before rejecting a renewal because of scheduler_allow(). The rejection tells the leader to stop, so its
  * drain timeout begins now. If the result is positive, first renew the lease in the store with that term, and
- * call scheduler_drain_began() if that succeeds (DESIGN.md, H1).
+ * call scheduler_drain_began() if that succeeds (DESIGN.md, H1). `is_from_client` is false if the agent renews for
+ * the leader.
  */
 int64_t scheduler_drain_term_ms(struct scheduler *scheduler, const struct election_request *request,
-                                struct mono now);
+                                bool is_from_client, struct mono now);
 void scheduler_drain_began(struct scheduler *scheduler, const struct election_request *request,
                            struct mono now);
 /*

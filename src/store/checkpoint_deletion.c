@@ -99,7 +99,8 @@ static void on_campaigned(struct election_request *step)
                       on_read); /* Another leader can have written since the first read. */
         submit(self);
     } else if (step->blocked == BLOCK_LOCK_DELAY) {
-        finish(self, EA_HELD, STR("checkpoint not deleted: the election is in its " LOCK_DELAY_TEXT "; retry later"));
+        finish(self, EA_HELD,
+               STR("checkpoint not deleted: the election is in its " LOCK_DELAY_TEXT "; retry later"));
     } else {
         finish(self, EA_HELD,
                arena_format(

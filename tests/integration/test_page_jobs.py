@@ -115,3 +115,13 @@ def test_a_pause_appears_without_a_reload_and_the_error_stays_selected(agent, ch
         assert Electctl(agent).run("jobs", *words)[0] == 0
         page.until(lambda state=state: page.text("#job-rows .state") == state, state)
     assert chromium.execute_script("return getSelection().toString()") == MARKUP
+
+
+def test_a_repeated_page_fails_the_list(agent, chromium):  # noqa: F811
+    page = open_page(chromium, agent, first=recovered(), second=recovered())
+    # Like a proxy that replaces the query string.
+    page.driver.execute_script("""
+        const send = fetch;
+        window.fetch = (url, options) => send(url.pathname === '/jobs' ? '/jobs?page_size=1' : url, options);""")
+    store_job(agent, "third", recovered())
+    page.until(lambda: "the same page arrived twice" in page.all("#jobs-failure")[0].text, "the error")

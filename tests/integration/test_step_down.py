@@ -74,7 +74,8 @@ def test_another_replica_overtakes_the_former_leader_and_its_siblings(pair):
     wait_for(lambda: any(future.done() for future in [other, *losers]), "a successor")
     assert leader_of(here, "job") == OTHER
     for name, future in [(OTHER, other), (SIBLING, losers[0]), ("renamed", losers[1])]:
-        assert here.json("PUT", "/election/job", {"leader": name, "term": LONG})[0] == 200
+        token = here.json("GET", "/election/job")[1]["token"]
+        assert here.json("PUT", "/election/job", {"leader": name, "term": LONG, "token": token})[0] == 200
         eventually(future.done, "the end of the campaign")
 
 
@@ -114,6 +115,16 @@ def test_the_lease_lasts_for_a_drain_that_is_longer_than_the_term(pair, resigns)
     eventually(other.done, "the successor")
     assert other.result()[1]["elected"] and command.result()[0] == (0 if resigns else 75)
     assert ("its work may still be running" in command.result()[2]) != resigns
+
+
+def test_a_lost_rejection_does_not_shorten_the_drain(pair):
+    here, there = pair
+    token, command = begin_step_down(there, here, term=30000, drain="40s")
+    elapse(15)
+    assert extend(here, "job", LEADER, 30000, token=token)[0] == 409
+    elapse(30)
+    assert leader_of(there, "job") == LEADER
+    finish_step_down(here, token, command)
 
 
 @pytest.mark.parametrize("store", ["redis", "postgres"])

@@ -99,10 +99,10 @@ static void begin(struct api_worker *worker, const struct election_request *rene
 }
 
 int32_t drain_renewal_prepare(const struct api_worker *worker, struct election_request *renewal,
-                              struct mono now)
+                              bool is_from_client, struct mono now)
 {
     const struct api *api = worker->api;
-    int64_t term_ms = scheduler_drain_term_ms(api->scheduler, renewal, now);
+    int64_t term_ms = scheduler_drain_term_ms(api->scheduler, renewal, is_from_client, now);
     int32_t drain_ms = (int32_t)(term_ms < api->options.max_term_ms ? term_ms : api->options.max_term_ms);
     if (drain_ms > 0 && (drain_ms <= renewal->term_ms || !store_remembers_terms(api->options.store))) {
         renewal->on_behalf = drain_ms > renewal->term_ms;

@@ -11,7 +11,7 @@
  * must last, or 0 if nothing is to be submitted. If the renewal succeeds, call drain_renewal_extended().
  */
 int32_t drain_renewal_prepare(const struct api_worker *worker, struct election_request *renewal,
-                              struct mono now);
+                              bool is_from_client, struct mono now);
 void drain_renewal_extended(struct api_worker *worker, struct election_request *renewal, int32_t drain_ms);
 
 /* At shutdown, extends each lease to the end of its drain in one step. */

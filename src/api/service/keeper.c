@@ -236,7 +236,7 @@ static void drain(struct keeper_task *task, struct election_request *renewal)
     task->entry->drain = KEPT_RUN_DRAINING;
     run_file_set_validity(task->run.file, 0);
     uv_mutex_unlock(&task->keeper->lock);
-    task->drain_ms = drain_renewal_prepare(task->worker, renewal, renewal->start);
+    task->drain_ms = drain_renewal_prepare(task->worker, renewal, false, renewal->start);
     if (task->drain_ms > 0) {
         renewal->done = on_extended_for_drain;
         submit(task, renewal);

@@ -244,8 +244,9 @@ static enum err check_handover(const struct election_request *request, struct er
         err = name_check("--from", request->from, error);
     }
     if (err == EA_OK && (request->term_ms < TERM_MIN_MS || request->term_ms > TERM_MAX_MS)) {
-        err = error_set(error, EA_INVALID, "term" FIELD_SEPARATOR "must be between %d and %d milliseconds, got %d",
-                        TERM_MIN_MS, TERM_MAX_MS, request->term_ms);
+        err = error_set(error, EA_INVALID,
+                        "term" FIELD_SEPARATOR "must be between %d and %d milliseconds, got %d", TERM_MIN_MS,
+                        TERM_MAX_MS, request->term_ms);
     }
     return err;
 }

@@ -113,8 +113,9 @@ static void read_election(struct store_watch *watch)
     } else if (election_block_parse(str_of(response_text(response, "blocked"))) == BLOCK_HOLD_OFF) {
         /* The leader is unknown, and its next renewal causes no event. */
         response->result = EA_UNAVAILABLE;
-        (void)json_object_set_new(response->json, "message",
-                                  json_string("the election is in its " HOLD_OFF_TEXT "; see electctl elect info"));
+        (void)json_object_set_new(
+            response->json, "message",
+            json_string("the election is in its " HOLD_OFF_TEXT "; see electctl elect info"));
     } else {
         add_marker(watch, "vacant");
     }

@@ -60,7 +60,8 @@ static void on_log(void *user, enum election_level level, const char *message,
      * Show libelection's warnings only with --verbose, because `electctl run` reports their consequences
      * itself. Warnings of split brain and of a disputed lease are always shown.
      */
-    bool needs_operator = strstr(message, SPLIT_BRAIN_TEXT) != NULL || strstr(message, DISPUTED_LEASE_TEXT) != NULL;
+    bool needs_operator =
+        strstr(message, SPLIT_BRAIN_TEXT) != NULL || strstr(message, DISPUTED_LEASE_TEXT) != NULL;
     run_log(l->run, needs_operator ? RUN_ALWAYS : RUN_VERBOSE, "%s", text);
 }
 

@@ -329,12 +329,12 @@ bool pg_server_has_one_store(const struct pg_server *server, const struct pg_sql
                              struct pg_failure *failure)
 {
     if (server->has_second_set) {
-        pg_failure_set(failure, PG_PERMANENT,
-                       "tables exist in two schemas: %s_records is in " PG_OWN_SCHEMA
-                       " and in public, so candidates "
-                       "can use different ones and cause " SPLIT_BRAIN_TEXT "; stop all candidates, and drop one set "
-                       "(docs/stores/postgresql.md#two-sets-of-tables)",
-                       pg_sql_base(sql));
+        pg_failure_set(
+            failure, PG_PERMANENT,
+            "tables exist in two schemas: %s_records is in " PG_OWN_SCHEMA " and in public, so candidates "
+            "can use different ones and cause " SPLIT_BRAIN_TEXT "; stop all candidates, and drop one set "
+            "(docs/stores/postgresql.md#two-sets-of-tables)",
+            pg_sql_base(sql));
     }
     return !server->has_second_set;
 }

@@ -27,7 +27,7 @@
 /* Reports pg_server.hides_own_set. */
 #define PG_HIDDEN_SET_TEXT                                                                                 \
     "tables exist in two schemas: using those in public, so a candidate that uses those in " PG_OWN_SCHEMA \
-    " causes " SPLIT_BRAIN_TEXT "; stop all candidates, and drop one set "                                          \
+    " causes " SPLIT_BRAIN_TEXT "; stop all candidates, and drop one set "                                 \
     "(docs/stores/postgresql.md#two-sets-of-tables)"
 
 struct pg_server {

@@ -343,11 +343,11 @@ bool rules_decide(const struct cas_view *view, struct election_request *request,
     struct mono until = holdoff_until(view, request, now);
     if (mono_before(now, until)) {
         election_request_block(request, BLOCK_HOLD_OFF, until);
-        request->reason =
-            arena_format(request->arena,
-                         "election is in its " HOLD_OFF_TEXT ": the database may have lost leases in a crash, "
-                         "failover or restore; retry in %" PRId64 " ms",
-                         round_up_ms(view, mono_sub(until, now)));
+        request->reason = arena_format(request->arena,
+                                       "election is in its " HOLD_OFF_TEXT
+                                       ": the database may have lost leases in a crash, "
+                                       "failover or restore; retry in %" PRId64 " ms",
+                                       round_up_ms(view, mono_sub(until, now)));
         return finish(&d, EA_UNAVAILABLE);
     }
     return operations[request->op](&d);

@@ -25,7 +25,7 @@ REAL(int64_t, hold_left_ms, const struct hold_timing *hold, struct mono now)
 REAL(struct mono, preemption_time, const struct election_options *strategy, const struct seniority *leader,
      const struct seniority *rival)
 REAL(int64_t, scheduler_drain_term_ms, struct scheduler *scheduler, const struct election_request *request,
-     struct mono now)
+     bool is_from_client, struct mono now)
 REAL(int64_t, departure_pause_ms, const struct departures *table, const struct departure *departure,
      struct str candidate, uint64_t past)
 REAL(struct mono, departure_paused_until, const struct departures *table, const struct departure *departure,
@@ -90,9 +90,9 @@ struct mono __wrap_preemption_time(const struct election_options *strategy, cons
 }
 
 int64_t __wrap_scheduler_drain_term_ms(struct scheduler *scheduler, const struct election_request *request,
-                                       struct mono now)
+                                       bool is_from_client, struct mono now)
 {
-    int64_t term_ms = __real_scheduler_drain_term_ms(scheduler, request, now);
+    int64_t term_ms = __real_scheduler_drain_term_ms(scheduler, request, is_from_client, now);
     return faults_now == MUTATION_fault_drain_not_covered && term_ms > 0 ? 1 : term_ms;
 }
 

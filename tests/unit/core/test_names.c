@@ -139,6 +139,26 @@ static void the_stem_omits_only_a_generated_suffix(void **state)
     }
 }
 
+static void a_supplied_client_has_a_suffix_of_8_12_or_16_digits(void **state)
+{
+    static const char *const supplied[] = {"web.09afaf00", "web.1.09afaf001122", "web.09afaf0011223344",
+                                           "electctl.09afaf00"};
+    static const char *const others[] = {"",
+                                         "web",
+                                         "web.1843921",
+                                         "web.1790000000",
+                                         "web.1790000000000",
+                                         "web-09afaf00",
+                                         "electctl/pause@web.09afaf00",
+                                         NAME_DISPUTED};
+    for (size_t i = 0; i < sizeof supplied / sizeof supplied[0]; i++) {
+        assert_true(name_is_supplied_client(str_of(supplied[i])));
+    }
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        assert_false(name_is_supplied_client(str_of(others[i])));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -153,6 +173,7 @@ int main(void)
         cmocka_unit_test(a_number_within_its_bounds_is_taken),
         cmocka_unit_test(a_number_out_of_bounds_is_refused_with_field_bounds_and_value),
         cmocka_unit_test(the_stem_omits_only_a_generated_suffix),
+        cmocka_unit_test(a_supplied_client_has_a_suffix_of_8_12_or_16_digits),
     };
     return cmocka_run_group_tests(tests, fill_many, NULL);
 }

@@ -586,11 +586,47 @@ static void each_lease_is_extended_once_for_a_drain(void **state)
     begin(0, "target", 0, 1000);
     struct election_request renewal = leader_sends(OP_RENEW, 0);
     renewal.token = renewal.lease.token;
-    assert_true(scheduler_drain_term_ms(scheduler, &renewal, world.clock.mono) > 1000);
+    assert_true(scheduler_drain_term_ms(scheduler, &renewal, true, world.clock.mono) > 1000);
     scheduler_drain_began(scheduler, &renewal, world.clock.mono);
-    assert_int_equal(scheduler_drain_term_ms(scheduler, &renewal, world.clock.mono), 0);
+    assert_int_equal(scheduler_drain_term_ms(scheduler, &renewal, true, world.clock.mono), 0);
     renewal.token++; /* A later lease, whose event has not arrived yet. */
-    assert_true(scheduler_drain_term_ms(scheduler, &renewal, world.clock.mono) > 1000);
+    assert_true(scheduler_drain_term_ms(scheduler, &renewal, true, world.clock.mono) > 1000);
+}
+
+static void a_renewal_after_a_lost_rejection_restarts_the_drain(void **state)
+{
+    static const struct {
+        const char *leader;
+        int64_t after_ms; /* since the first rejection, with a term of 15 s */
+        bool has_token;
+        bool is_from_client;
+        bool restarts;
+    } rows[] = {
+        {"a.0123456789ab", 249, true, true, false},
+        {"a.0123456789ab", 250, true, true, true},
+        {"a.0123456789ab", 300, true, true, false}, /* follows the previous restart closely */
+        {"a.0123456789ab", 5000, false, true, false},
+        {"a.0123456789ab", 5000, true, false, false},
+        {"a", 5000, true, true, false},
+        {"a.0123456789ab", 9000, true, true, true},
+        {"a.0123456789ab", 10000, true, true, false},
+    };
+    struct scheduler *scheduler = world.agents[0].scheduler;
+    leader_sends(OP_CAMPAIGN, 0);
+    begin(0, "target", 0, 1000);
+    struct election_request renewal = leader_sends(OP_RENEW, 0);
+    renewal.term_ms = 15000;
+    scheduler_drain_began(scheduler, &renewal, world.clock.mono);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct mono now = mono_add_ms(world.clock.mono, rows[i].after_ms);
+        renewal.candidate = str_of(rows[i].leader);
+        renewal.token = rows[i].has_token ? renewal.lease.token : 0;
+        bool restarts = scheduler_drain_term_ms(scheduler, &renewal, rows[i].is_from_client, now) > 0;
+        assert_int_equal(restarts, rows[i].restarts);
+        if (restarts) {
+            scheduler_drain_began(scheduler, &renewal, now);
+        }
+    }
 }
 
 static void a_withdrawal_affects_only_the_campaign_with_its_id(void **state)
@@ -647,6 +683,7 @@ int main(void)
         TEST(a_handover_to_a_candidate_causes_no_pause),
         TEST(a_handover_ends_the_pause_of_its_target),
         TEST(each_lease_is_extended_once_for_a_drain),
+        TEST(a_renewal_after_a_lost_rejection_restarts_the_drain),
         TEST(a_withdrawal_affects_only_the_campaign_with_its_id),
         TEST(a_late_withdrawal_keeps_a_later_lease_of_the_same_name),
     };

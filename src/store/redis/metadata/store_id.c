@@ -44,7 +44,8 @@ static void on_other_prefix_reply(void *user, const struct resp_value *value)
     struct redis_store *store = user;
     if (value->type == RESP_STRING && store->redis.other_prefix != NULL) {
         log_warning("redis",
-                    SPLIT_BRAIN_TEXT ": this election also has a leader under another key prefix; configure the "
+                    SPLIT_BRAIN_TEXT
+                    ": this election also has a leader under another key prefix; configure the "
                     "same prefix everywhere",
                     LOG_STR("prefix", store->deployment.keys.prefix),
                     LOG_TEXT("other_prefix", store->redis.other_prefix));

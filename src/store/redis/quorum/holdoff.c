@@ -185,7 +185,8 @@ static void reject(struct quorum *q, struct attempt *a, int64_t wait_ms)
         request->arena == NULL
             ? str_of(cause)
             : arena_format(request->arena,
-                           HOLD_OFF_TEXT ": %s, so leases can be renewed but not granted; retry in %" PRId64 " s",
+                           HOLD_OFF_TEXT ": %s, so leases can be renewed but not granted; retry in %" PRId64
+                                         " s",
                            cause, wait_ms / 1000 + 1);
     campaign_queue_leave(q, a);
 }

@@ -23,9 +23,9 @@ void recovery_log_dispute(void *arg, const struct quorum_dispute *dispute)
     const struct quorum_names *names = dispute->names;
     if (dispute->is_blocked) {
         log_warning(
-            "redis", "election is blocked until a " DISPUTED_LEASE_TEXT " expires", LOG_STR("kind", names->kind),
-            LOG_STR("election", names->election), LOG_STR("holder", names->candidate),
-            LOG_UINT("remaining_ms", (uint64_t)dispute->left_ms),
+            "redis", "election is blocked until a " DISPUTED_LEASE_TEXT " expires",
+            LOG_STR("kind", names->kind), LOG_STR("election", names->election),
+            LOG_STR("holder", names->candidate), LOG_UINT("remaining_ms", (uint64_t)dispute->left_ms),
             LOG_TEXT("why",
                      "a majority of the nodes restarted, and they disagree whether the lease has ended"));
     } else {
