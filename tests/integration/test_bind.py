@@ -14,9 +14,12 @@ from harness.secure import pki, secure  # noqa: F401
 
 NOTICE = "only this host is served"
 FOREIGN = "news.example"
-LOCAL_HOSTS = ["localhost", "LOCALHOST:8080", "localhost.", "app.localhost:1", "127.0.0.1", "127.8.9.10:80", "[::1]", "[::1]:80", ":8080", ""]
+LOCAL_HOSTS = ["localhost", "LOCALHOST:8080", "localhost.", "app.localhost:1", "127.0.0.1", "127.8.9.10:80", "[::1]", "[::1]:80", ":8080", "",
+               "[0:0:0:0:0:0:0:1]:80", "[0000:0000:0000:0000:0000:0000:0000:0001]", "[::0.0.0.1]",
+               "[::ffff:127.0.0.1]:80", "[::FFFF:7f00:2]", "127.1:80", "127.000.000.001", "0177.0.0.1", "0x7f000001", "2130706433"]
 FOREIGN_HOSTS = [FOREIGN, "localhost.example", "notlocalhost", "127.0.0.1.example", "127.100.100.100.example:80", "128.0.0.1", "0.0.0.0",
-                 "[::2]", "[::1:1]:80", ".", "localhost.."]
+                 "[::2]", "[::1:1]:80", ".", "localhost..", "[::]", "[::ffff:10.0.0.1]", "[::127.0.0.1]", "[2001:db8::7f00:1]", "[]",
+                 "[127.0.0.1]", "127", "0127.0.0.1", "127.0.0.cafe", "0x7f.example", "127.0.0." + "0" * 36 + "1.example"]
 
 
 def has_ipv6_loopback():
