@@ -55,6 +55,28 @@ static bool must_wait_to_acquire(const struct lease_election *election, struct m
     return mono_before(now, election->free_at) || awaits_deleted_holder(election, now);
 }
 
+/* A stopped sidecar gives up after RELEASE_TRIES failures, so that it does not delay the end of its pod. */
+static bool restore_is_due(const struct lease_election *election)
+{
+    bool has_given_up = sm_now(&election->state) == LEASE_ELECTION_STOPPED &&
+                        (election->failures >= RELEASE_TRIES || election->failed_writes >= RELEASE_TRIES);
+    return election->is_restoring && !has_given_up;
+}
+
+static enum lease_election_action acquire_as_owner(const struct lease_election *election,
+                                                   struct lease_write *write, struct wall wall)
+{
+    if (!election->pod_checked) {
+        return LEASE_ELECTION_GET_POD;
+    }
+    *write = make_write(election, election->settings.candidate, true, wall);
+    if (!lease_exists(election)) {
+        write->transitions = 0; /* A new Lease has had no transitions. */
+    }
+    write->renewed = (struct wall){0}; /* --strategy=owner never renews. */
+    return lease_exists(election) ? LEASE_ELECTION_UPDATE : LEASE_ELECTION_CREATE;
+}
+
 static enum lease_election_action owner_action(struct lease_election *election, struct lease_write *write,
                                                struct mono now, struct wall wall)
 {
@@ -73,18 +95,10 @@ static enum lease_election_action owner_action(struct lease_election *election, 
      */
     bool available = exists ? lease_is_free(election, now) || lease_is_ours(election)
                             : sm_now(&election->state) == LEASE_ELECTION_FREE;
-    if (election->unhealthy || !available || must_wait_to_acquire(election, now)) {
+    if (election->unhealthy || election->is_leaving || !available || must_wait_to_acquire(election, now)) {
         return LEASE_ELECTION_NOTHING;
     }
-    if (!election->pod_checked) {
-        return LEASE_ELECTION_GET_POD;
-    }
-    *write = make_write(election, election->settings.candidate, true, wall);
-    if (!exists) {
-        write->transitions = 0; /* A new Lease has had no transitions. */
-    }
-    write->renewed = (struct wall){0}; /* --strategy=owner never renews. */
-    return exists ? LEASE_ELECTION_UPDATE : LEASE_ELECTION_CREATE;
+    return acquire_as_owner(election, write, wall);
 }
 
 static enum lease_election_action renew_action(struct lease_election *election, struct lease_write *write,
@@ -160,6 +174,10 @@ static enum lease_election_action choose_action(struct lease_election *election,
             write->renewed = (struct wall){0};
         }
         return LEASE_ELECTION_UPDATE;
+    }
+    if (restore_is_due(election)) {
+        /* Health does not matter, because an unhealthy application may be finishing a unit of work. */
+        return acquire_as_owner(election, write, wall);
     }
     if (stopped) {
         return LEASE_ELECTION_NOTHING;
@@ -358,6 +376,11 @@ void lease_election_complete_pod(struct lease_election *election, enum lease_ele
     election->pending = LEASE_ELECTION_NOTHING;
     bool ours = outcome == LEASE_ELECTION_DONE && uid != NULL &&
                 (election->pod[0] == '\0' || strcmp(election->pod, uid) == 0);
+    if (election->is_restoring && (outcome == LEASE_ELECTION_DONE || outcome == LEASE_ELECTION_MISSING)) {
+        /* A pod that is not terminating campaigns as usual. The Lease of a pod that is gone would block others. */
+        election->is_restoring = ours && mono_before(election->terminating_since, MONO_NEVER);
+        election->is_leaving = election->is_leaving || election->is_restoring;
+    }
     if (is_renew(election) && (outcome != LEASE_ELECTION_DONE || uid != NULL)) {
         /* With --strategy=renew, campaign even if the pod does not exist or could not be read. */
         election->pod_checked = true;
@@ -436,6 +459,7 @@ struct mono lease_election_next_wakeup(const struct lease_election *election, st
         wake_at(&wake, mono_add_us(election->verified_at, HOLDER_VERIFIED_US), now);
     }
     wake_at(&wake, election->release_at, now);
+    wake_at(&wake, election->lingers_until, now);
     wake_at(&wake, election->free_at, now);
     if (needs_holder_poll(election, now)) {
         wake_at(&wake, election->holder.poll_at, now);
@@ -451,5 +475,6 @@ bool lease_election_is_finished(const struct lease_election *election)
 {
     return sm_now(&election->state) == LEASE_ELECTION_STOPPED &&
            election->pending == LEASE_ELECTION_NOTHING && !release_is_due(election) &&
+           !restore_is_due(election) && !mono_before(election->lingers_until, MONO_NEVER) &&
            !(election->write_unconfirmed && is_renew(election) && election->failures < RELEASE_TRIES);
 }

@@ -1,7 +1,10 @@
 """The sidecar takes over from a pod that owns the Lease: with OpenShift's admission plugin, after a foreground deletion, a stall or a partition."""
+import signal
+
 import pytest
 
 from elector import leading, pod, wait_for
+from harness.program import stopwatch
 from manifests import guide_objects
 from test_elector import lease
 from test_elector_eligibility import LEASES, PODS, set_state
@@ -71,6 +74,7 @@ def test_after_a_foreground_deletion_followers_wait_until_the_pod_is_gone(kube_s
         (leader,) = clock.wait_for(lambda: leading(sidecars), "a leader")
         clock.wait_for(lambda: all(sidecar.leader == leader.name for sidecar in sidecars), "the followers to see it")
         sidecars.remove(leader)
+        leader.kill()  # It would restore the Lease.
         if fault:
             kube.fault(resource="pods", name=leader.name, times=3, **fault)
         kube.remove("Pod", leader.name, gracePeriodSeconds=60)
@@ -79,9 +83,60 @@ def test_after_a_foreground_deletion_followers_wait_until_the_pod_is_gone(kube_s
                        "the followers to log the wait", step=1)
         clock.advance(20, step=2)
         assert lease(kube) is None
-        leader.stop()
         kube.remove("Pod", leader.name, gracePeriodSeconds=0)
         clock.wait_for(lambda: leading(sidecars), "the failover", 5)
+
+
+@pytest.fixture
+def terminating(kube_servers, electors):
+    """The server and a leader whose pod has begun to terminate. The Role is that of nais/elector."""
+    kube = kube_servers(kubelet_seconds=None, tokens={"t": "my-app"})
+    kube.rbac.bind("my-app", [{**LEASES, "verbs": ["get", "list", "watch", "create"]}, PODS], "default")
+    kube.put(pod("old", nodeName="node"))
+    old = electors(kube, "old", token="t", with_pod=False)
+    wait_for(old.leads, "the first leader")
+    kube.remove("Pod", "old", gracePeriodSeconds=600)
+    return kube, old
+
+
+def test_a_sidecar_that_starts_during_a_foreground_deletion_waits_until_the_pod_is_gone(clock, terminating, electors):
+    kube, old = terminating
+    kube.remove("Lease", "the-election")  # as the garbage collector does
+    wait_for(lambda: lease(kube), "the restored Lease")
+    new = electors(kube, "new", token="t")
+    wait_for(lambda: new.leader == "old", "the new sidecar to follow")
+    clock.advance(40, step=2)
+    assert not leading([old, new])
+    kube.remove("Pod", "old", gracePeriodSeconds=0)
+    clock.wait_for(new.leads, "the failover", 5)
+
+
+@pytest.mark.timed
+def test_an_owner_stays_after_sigterm_because_its_lease_may_be_deleted_next(terminating):
+    kube, old = terminating
+    elapsed_ms = stopwatch()
+    old.stop()
+    assert elapsed_ms() >= 900
+
+
+def test_an_owner_restores_a_lease_that_is_deleted_together_with_sigterm(terminating):
+    kube, old = terminating
+    kube.fault(verb="create", resource="leases", status=503, times=1)
+    old.pause()
+    old.signal(signal.SIGTERM)
+    kube.remove("Lease", "the-election")
+    old.go_on()
+    assert old.ended() == 0 and lease(kube)["spec"]["holderIdentity"] == "old"
+
+
+def test_an_owner_exits_immediately_if_its_pod_has_been_terminating_for_a_while(clock, terminating):
+    kube, old = terminating
+    reads = kube.asked(verb="get", resource="pods")
+    clock.wait_for(lambda: kube.asked(verb="get", resource="pods") > reads + 1, "two polls of the pod", step=1)
+    old.signal(signal.SIGTERM)
+    wait_for(lambda: "shutting down" in old.output, "the signal")
+    kube.remove("Lease", "the-election")
+    assert old.ended() == 0 and lease(kube) is None
 
 
 @pytest.fixture

@@ -364,6 +364,7 @@ static void a_stopped_owner_and_a_follower_have_nothing_to_release(void **state)
     scene_init(&s, LEASE_ELECTION_OWNER);
     win_as_owner(&s);
     lease_election_stop(&s.election, s.now);
+    pass(&s, SECOND);
     assert_true(lease_election_is_finished(&s.election));
     scene_init(&s, LEASE_ELECTION_RENEW);
     follow(&s);

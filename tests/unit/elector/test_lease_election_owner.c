@@ -503,6 +503,163 @@ static void a_new_lease_ends_the_wait_for_the_former_owner(void **state)
     expect_taken(&s);
 }
 
+/* --- foreground deletion of this pod --- */
+
+static void find_own_pod_terminating(struct scene *s)
+{
+    assert_int_equal(next(s), LEASE_ELECTION_GET_POD);
+    lease_election_observe_terminating(&s->election, s->now);
+    lease_election_complete_pod(&s->election, LEASE_ELECTION_DONE, "pod-1", s->now);
+}
+
+static void expect_restored(struct scene *s, const char *uid)
+{
+    assert_false(lease_election_is_finished(&s->election));
+    find_own_pod_terminating(s);
+    assert_false(lease_election_is_finished(&s->election));
+    assert_int_equal(next(s), LEASE_ELECTION_CREATE);
+    struct lease_snapshot l = written(s, uid, "20");
+    answer(s, LEASE_ELECTION_DONE, &l);
+    assert_true(lease_election_holds(&s->election));
+    expect_leader(s, "");
+    assert_int_equal(next(s), LEASE_ELECTION_NOTHING);
+}
+
+static void a_terminating_owner_restores_its_lease_each_time_but_does_not_lead(void **state)
+{
+    struct scene s;
+    scene_init(&s, LEASE_ELECTION_OWNER);
+    win_as_owner(&s);
+    lease_election_observe_deleted(&s.election, "l1", s.now);
+    expect_restored(&s, "l2");
+    lease_election_observe_deleted(&s.election, "l2", s.now);
+    expect_restored(&s, "l3");
+    assert_int_equal(s.election.won, 1);
+}
+
+static void the_pod_decides_whether_a_deleted_lease_is_created_again(void **state)
+{
+    enum situation { HEALTHY, UNHEALTHY, STOPPED };
+    static const struct {
+        enum situation situation;
+        const char *uid; /* NULL if the pod is gone */
+        bool is_terminating;
+        bool creates;
+        bool leads;
+    } rows[] = {
+        {HEALTHY, "pod-1", true, true, false},     {UNHEALTHY, "pod-1", true, true, false},
+        {STOPPED, "pod-1", true, true, false},     {HEALTHY, "pod-1", false, true, true},
+        {UNHEALTHY, "pod-1", false, false, false}, {STOPPED, "pod-1", false, false, false},
+        {HEALTHY, "pod-2", true, false, false},    {HEALTHY, NULL, true, false, false},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct scene s;
+        scene_init(&s, LEASE_ELECTION_OWNER);
+        win_as_owner(&s);
+        lease_election_set_health(&s.election, rows[i].situation != UNHEALTHY, s.now);
+        lease_election_observe_deleted(&s.election, "l1", s.now);
+        if (rows[i].situation == STOPPED) {
+            lease_election_stop(&s.election, s.now);
+        }
+        assert_int_equal(next(&s), LEASE_ELECTION_GET_POD);
+        if (rows[i].is_terminating) {
+            lease_election_observe_terminating(&s.election, s.now);
+        }
+        lease_election_complete_pod(&s.election,
+                                    rows[i].uid != NULL ? LEASE_ELECTION_DONE : LEASE_ELECTION_MISSING,
+                                    rows[i].uid, s.now);
+        assert_int_equal(next(&s), rows[i].creates ? LEASE_ELECTION_CREATE : LEASE_ELECTION_NOTHING);
+        if (rows[i].creates) {
+            struct lease_snapshot l = written(&s, "l2", "20");
+            answer(&s, LEASE_ELECTION_DONE, &l);
+        }
+        assert_int_equal(lease_election_leads(&s.election), rows[i].leads);
+        assert_int_equal(lease_election_is_finished(&s.election), rows[i].situation == STOPPED);
+    }
+}
+
+static void a_new_lease_of_another_pod_ends_the_restore(void **state)
+{
+    struct scene s;
+    scene_init(&s, LEASE_ELECTION_OWNER);
+    win_as_owner(&s);
+    lease_election_observe_deleted(&s.election, "l1", s.now);
+    see(&s, owned("l2", "20", "other", "pod-2"));
+    lease_election_stop(&s.election, s.now);
+    assert_true(lease_election_is_finished(&s.election));
+    lease_election_observe_deleted(&s.election, "l2", s.now);
+    assert_int_equal(next(&s), LEASE_ELECTION_NOTHING);
+}
+
+static void a_stopped_owner_stays_until_1_s_after_it_learned_of_the_termination(void **state)
+{
+    static const struct {
+        int64_t terminating_us; /* negative if no read has shown it */
+        int64_t stays_us;
+    } rows[] = {{-1, SECOND}, {0, SECOND}, {300 * MS, 700 * MS}, {SECOND, 0}, {20 * SECOND, 0}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct scene s;
+        scene_init(&s, LEASE_ELECTION_OWNER);
+        win_as_owner(&s);
+        if (rows[i].terminating_us >= 0) {
+            lease_election_observe_terminating(&s.election, s.now);
+            pass(&s, rows[i].terminating_us);
+            lease_election_observe_terminating(&s.election, s.now);
+        }
+        lease_election_stop(&s.election, s.now);
+        expect_leader(&s, "");
+        if (rows[i].stays_us > 0) {
+            assert_int_equal(lease_election_next_wakeup(&s.election, s.now).us, s.now.us + rows[i].stays_us);
+            pass(&s, rows[i].stays_us - 1);
+            assert_false(lease_election_is_finished(&s.election));
+            pass(&s, 1);
+        }
+        assert_true(lease_election_is_finished(&s.election));
+    }
+}
+
+static void a_stopped_owner_completes_a_restore_that_begins_at_the_last_moment(void **state)
+{
+    struct scene s;
+    scene_init(&s, LEASE_ELECTION_OWNER);
+    win_as_owner(&s);
+    lease_election_stop(&s.election, s.now);
+    pass(&s, SECOND - 1);
+    lease_election_observe_deleted(&s.election, "l1", s.now);
+    pass(&s, 1);
+    expect_restored(&s, "l2");
+    assert_true(lease_election_is_finished(&s.election));
+}
+
+static void only_a_stopped_owner_gives_up_a_restore(void **state)
+{
+    for (unsigned i = 0; i < 4; i++) {
+        bool is_stopped = i % 2 == 1;
+        bool can_read_pod = i >= 2;
+        struct scene s;
+        scene_init(&s, LEASE_ELECTION_OWNER);
+        win_as_owner(&s);
+        lease_election_observe_deleted(&s.election, "l1", s.now);
+        if (is_stopped) {
+            lease_election_stop(&s.election, s.now);
+        }
+        for (unsigned attempt = 0; attempt < 3; attempt++) {
+            assert_false(lease_election_is_finished(&s.election));
+            if (can_read_pod) {
+                find_own_pod_terminating(&s);
+                assert_int_equal(next(&s), LEASE_ELECTION_CREATE);
+                answer(&s, LEASE_ELECTION_FAILED, NULL);
+            } else {
+                assert_int_equal(next(&s), LEASE_ELECTION_GET_POD);
+                lease_election_complete_pod(&s.election, LEASE_ELECTION_FAILED, NULL, s.now);
+            }
+            pass(&s, 3 * SECOND);
+        }
+        assert_int_equal(lease_election_is_finished(&s.election), is_stopped);
+        assert_int_equal(next(&s), is_stopped ? LEASE_ELECTION_NOTHING : LEASE_ELECTION_GET_POD);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -531,6 +688,12 @@ int main(void)
         cmocka_unit_test(the_wait_for_an_unreadable_owner_ends_after_60_s_unless_a_read_succeeds),
         cmocka_unit_test(a_read_that_began_before_the_deletion_does_not_end_the_wait),
         cmocka_unit_test(a_new_lease_ends_the_wait_for_the_former_owner),
+        cmocka_unit_test(a_terminating_owner_restores_its_lease_each_time_but_does_not_lead),
+        cmocka_unit_test(the_pod_decides_whether_a_deleted_lease_is_created_again),
+        cmocka_unit_test(a_new_lease_of_another_pod_ends_the_restore),
+        cmocka_unit_test(a_stopped_owner_stays_until_1_s_after_it_learned_of_the_termination),
+        cmocka_unit_test(a_stopped_owner_completes_a_restore_that_begins_at_the_last_moment),
+        cmocka_unit_test(only_a_stopped_owner_gives_up_a_restore),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
