@@ -1,5 +1,6 @@
 """electctl doctor against deployments that are well, and such that are not in one way each."""
 import itertools
+import socket
 
 import pytest
 
@@ -147,3 +148,24 @@ def test_it_waits_until_a_server_that_was_restarted_counts_again(agents, servers
 def test_urls_of_no_deployment_are_wrong_use(agent, words, cure):
     code, _, err = Electctl(agent).run("doctor", *words)
     assert code == WRONG_USE and cure in err and "secret" not in err
+
+
+def test_leaders_are_not_listed_if_the_agent_would_have_to_copy_too_many(agents):
+    agent = agents(DRIVER=None, EMBEDDED_PATH=None, STORE="memory", LOG_LEVEL="warning").start()
+    body = '{"candidate":"a","term":3600000}'
+
+    def elect(kind, count):
+        with socket.create_connection(("127.0.0.1", agent.http_port), timeout=60) as connection:
+            for start in range(0, count, 100):
+                numbers, received = range(start, min(start + 100, count)), b""
+                connection.sendall("".join(f"POST /election/{kind}/{n} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n{body}"
+                                           for n in numbers).encode())
+                while received.count(b'"elected":true') < len(numbers):
+                    received += (data := connection.recv(65536))
+                    assert data
+
+    elect("orders", 100_000)
+    assert findings(Electctl(agent)) == (YES, {})
+    elect("payments", 1)
+    note = "too many leaders to list, so pauses and disputed leases were not checked\n"
+    assert findings(Electctl(agent)) == (YES, {("agents", "note"): note})

@@ -21,6 +21,7 @@
 
 #define RETRY_MS        1000
 #define LIST_TIMEOUT_MS 3000
+#define LEADERS_MAX     100000
 
 struct doctor_options {
     int64_t wait_us;
@@ -240,6 +241,21 @@ static void check_leaders(struct doctor *doctor, struct ctl_session *session)
     response_fini(&session->response);
 }
 
+/* An agent copies every leader to list all kinds, which could exhaust its memory. */
+static void check_leaders_at_agent(struct doctor *doctor, const struct invocation *invocation,
+                                   struct str host)
+{
+    struct ctl_session session = {.invocation = invocation};
+    if (doctor->leaders > LEADERS_MAX) {
+        doctor_report(doctor, GRADE_NOTE, "agents",
+                      "too many leaders to list, so pauses and disputed leases were not checked");
+    } else if (request_open(&session.agent, invocation->global, host, LIST_TIMEOUT_MS, &(struct error){0}) ==
+               EA_OK) {
+        check_leaders(doctor, &session);
+        request_close(&session.agent);
+    }
+}
+
 static void check_agents(struct doctor *doctor, const struct invocation *invocation)
 {
     struct str rest = str_of(invocation->global->host);
@@ -255,12 +271,8 @@ static void check_agents(struct doctor *doctor, const struct invocation *invocat
             doctor_compare_agents(doctor, first, host);
         }
     }
-    struct ctl_session session = {.invocation = invocation};
-    if (first.n > 0 && doctor->healthy &&
-        request_open(&session.agent, invocation->global, first, LIST_TIMEOUT_MS, &(struct error){0}) ==
-            EA_OK) {
-        check_leaders(doctor, &session);
-        request_close(&session.agent);
+    if (first.n > 0 && doctor->healthy) {
+        check_leaders_at_agent(doctor, invocation, first);
     }
     if (json_object_size(doctor->versions) > 1) {
         doctor_report(doctor, GRADE_NOTE, "agents", "agents run different versions; complete the upgrade");
@@ -280,6 +292,7 @@ static bool run_checks(struct doctor *doctor, const struct invocation *invocatio
     json_object_clear(doctor->server_ids);
     doctor->healthy = true;
     doctor->is_quorum_complete = true;
+    doctor->leaders = 0;
     struct election_config config;
     if (settings_for_store(&config, invocation, error) != EA_OK) {
         return false;
