@@ -8,7 +8,7 @@
 #include "config/option.h"
 #include "config/suggest.h"
 #include "electctl/destination/destination.h"
-#include "electctl/destination/probe.h"
+#include "electctl/destination/variables.h"
 #include "electctl/version.h"
 #include "election.h"
 
@@ -80,6 +80,11 @@ int command_print(struct buf *text, int code)
 bool command_accepts_store(const struct command *command)
 {
     return command->rule != RULE_NO_DESTINATION && command->rule != RULE_AGENT_ONLY;
+}
+
+bool command_prefers_store(const struct command *command)
+{
+    return command->rule == RULE_STORE_FIRST || command->rule == RULE_STORE_OVER_HOST;
 }
 
 bool command_is_in_group(const struct command *command, const char *group)
@@ -299,10 +304,11 @@ static int run(struct invocation *invocation, char **argv, char **env)
     }
     invocation->global = invocation->options[OPTIONS_GLOBAL].values;
     invocation->command_options = invocation->options[OPTIONS_COMMAND].values;
-    if (err != EA_OK || destination_resolve(invocation, env, probe_finds_agent, &error) != EA_OK) {
-        return command_fail(&error);
+    if (err == EA_OK && invocation->command->rule != RULE_NO_DESTINATION) {
+        err = destination_resolve(invocation, env, &error);
+        variables_warn(invocation, env); /* A misspelled variable can be the cause of the error. */
     }
-    return invocation->command->run(invocation);
+    return err == EA_OK ? invocation->command->run(invocation) : command_fail(&error);
 }
 
 int command_main(int argc, char **argv, char **env)

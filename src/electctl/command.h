@@ -44,28 +44,26 @@ struct global_options {
     char *bearer;
 };
 
-/* How a command treats ELECTCTL_STORE. Under every rule, an option overrides a variable. */
+/* How a command treats a store in a variable. Under every rule, an option overrides a variable. */
 enum destination_rule {
     RULE_NO_DESTINATION, /* needs neither an agent nor a store */
     RULE_AGENT_ONLY,     /* cannot use a store */
     /* Prefers the default agent even while it is down, because health checks must then fail. */
     RULE_AGENT_FIRST,
-    /* Prefers the default agent if it responds. These commands have never ignored a running agent, and scripts rely on that. */
-    RULE_PROBE_FIRST,
-    RULE_STORE_FIRST,    /* prefers the store to the default agent */
-    RULE_STORE_OVER_HOST /* prefers the store even to ELECTCTL_HOST */
+    RULE_STORE_FIRST, /* prefers the store to the default agent */
+    /* Prefers ELECTCTL_STORE even to ELECTCTL_HOST, so that setting the latter cannot move a job to another store. */
+    RULE_STORE_OVER_HOST
 };
 
-/* Where a command sends its requests. destination_choose() decides that once, before the command runs. */
+/* Where a command sends its requests. destination_resolve() decides that once, before the command runs. */
 enum destination {
-    DESTINATION_UNUSED,         /* the command needs none */
-    DESTINATION_MISSING,        /* the host is "none", and there is no store that the command can use */
-    DESTINATION_DEFAULT_AGENT,  /* localhost:8080 */
-    DESTINATION_AGENTS,         /* the agents that the user has specified */
-    DESTINATION_STORE,          /* the store that the user has specified */
-    DESTINATION_FALLBACK_STORE, /* the same, because the default agent does not respond */
-    DESTINATION_REPLICA_STORE,  /* the store in the agent's variables (destination/replica_shell.h) */
-    DESTINATION_CONFLICT        /* options specify both agents and a store, which only `doctor` accepts */
+    DESTINATION_UNUSED,        /* the command needs none */
+    DESTINATION_MISSING,       /* the host is "none", and there is no store that the command can use */
+    DESTINATION_DEFAULT_AGENT, /* localhost:8080 */
+    DESTINATION_AGENTS,        /* the agents that the user has specified */
+    DESTINATION_STORE,         /* the store that the user has specified */
+    DESTINATION_REPLICA_STORE, /* the store in the agent's variables (destination/replica_shell.h) */
+    DESTINATION_CONFLICT       /* options specify both agents and a store, which only `doctor` accepts */
 };
 
 enum { OPTIONS_COMMAND, OPTIONS_GLOBAL, OPTIONS_STORE, OPTIONS_COUNT };
@@ -99,6 +97,9 @@ extern const struct option options_store[];
 
 /* Whether the command accepts the store options. */
 bool command_accepts_store(const struct command *command);
+
+/* Whether a store in a variable takes precedence over the default agent. */
+bool command_prefers_store(const struct command *command);
 
 /* Whether the command has a two-word name that starts with `group`, such as "elect". */
 bool command_is_in_group(const struct command *command, const char *group);

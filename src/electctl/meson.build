@@ -30,7 +30,6 @@ electctl_lib = static_library(
     'completion.c',
     'control.c',
     'destination/destination.c',
-    'destination/probe.c',
     'destination/replica_shell.c',
     'destination/settings.c',
     'destination/variables.c',

@@ -1,114 +1,70 @@
-"""The choice between a store variable and the agent at localhost:8080, in a network namespace where that port is free."""
-import json
+"""The choice between a store in a variable and the agent at localhost:8080, in a network namespace where that port is free."""
 import os
 import pathlib
 import subprocess
 import sys
-from collections.abc import Callable
 
 import pytest
 
-from harness import certificates
-from harness.agent import Agent
-from harness.callers import Callers
-from harness.program import BUILD
-from harness.rest_calls import campaign
+from harness.electctl import WRONG_USE
+from harness.program import BUILD, SLOW
 
 NAMESPACE = ("unshare", "--map-root-user", "--net")
-COMMANDS = ("elect leaders", "elect shards", "elect shards orders", "elect resign job a", "watch")
-CONTROL_COMMANDS = ("control status", "control set-status standby")
-RUN_COMMANDS = """
-import fcntl, http.server, socket, struct, subprocess, sys, threading
+LOOPBACK_UP = """
+import fcntl, os, socket, struct, sys
 SIOCSIFFLAGS, IFF_UP = 0x8914, 1
 fcntl.ioctl(socket.socket(), SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
-response, path, electctl, *commands = sys.argv[1:]
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        self.wfile.write(response.encode() if self.path.startswith(path) else b"")
-        if path == "/status" and self.path != path:
-            print("a request that counts against rate limits:", self.path, flush=True)
-if response:
-    threading.Thread(target=http.server.HTTPServer(("127.0.0.1", 8080), Handler).serve_forever, daemon=True).start()
-for command in commands:
-    subprocess.run([electctl, *command.split()], timeout=60)
+os.execvp(sys.argv[1], sys.argv[1:])
 """
-USES_AGENT = ("set ELECTCTL_HOST=none", "invalid bearer token")
-USES_STORE = ("using ELECTCTL_STORE, because no agent responds at localhost:8080", "electctl: ELECTCTL_STORE")
-
-
-def http_response(status: int, body: str) -> str:
-    return f"HTTP/1.1 {status} X\r\ncontent-length: {len(body)}\r\n\r\n{body}"
-
-
-def expect_destination(commands: tuple[str, ...], response: str, notice: str, error: str, path: str = "/") -> None:
-    """Both the bearer token and the URL are invalid, so the error identifies the destination. Without a response, the port is closed.
-
-    A request whose path does not begin with `path` gets no response."""
-    if subprocess.run([*NAMESPACE, "true"], capture_output=True, timeout=60).returncode != 0:
-        pytest.skip("cannot create a network namespace")
-    done = subprocess.run([*NAMESPACE, sys.executable, "-c", RUN_COMMANDS, response, path, BUILD / "electctl", *commands],
-                          env={**os.environ, "ELECTCTL_BEARER": "a b", "ELECTCTL_STORE": "unknown://db"},
-                          capture_output=True, text=True, timeout=240)
-    lines = done.stderr.splitlines()
-    assert (len(lines), done.stdout) == (2 * len(commands), ""), done.stderr
-    assert all(notice in line for line in lines[::2]) and all(error in line for line in lines[1::2]), done.stderr
-
-
-def test_control_does_not_use_the_store_variable_if_the_default_port_is_closed():
-    expect_destination(CONTROL_COMMANDS, "", *USES_AGENT)
-
-
-@pytest.mark.parametrize("response", ["", http_response(200, "<html>"), http_response(401, '{"message": "log in"}'), "-ERR unknown command\r\n",
-                                      http_response(404, '{"code": "NOT_FOUND"}')],
-                         ids=["closed", "page", "login", "not-http", "missing"])
-def test_elect_and_watch_use_the_store_variable_if_no_agent_responds(response):
-    expect_destination(COMMANDS, response, *USES_STORE)
-
-
-def test_elect_and_watch_prefer_an_agent_to_the_store_variable(agents: Callable[..., Agent], tmp_path: pathlib.Path) -> None:
-    """The port replays the responses of real agents to a request without a token and without TLS."""
-    pki = certificates.make(tmp_path, "DNS:localhost,IP:127.0.0.1")
-    for agent in (agents("open"), agents("closed", AUTH_TOKENS_FILE=Callers(tmp_path / "tokens", ops="admin *").path),
-                  agents("tls", TLS_CERT=pki / "server.crt", TLS_KEY=pki / "server.key")):
-        agent.spawn().wait_for(agent.is_listening, "the agent to listen")
-        status, _, body = agent.http("GET", "/status")
-        expect_destination(COMMANDS, http_response(status, body), *USES_AGENT, "/status")
-
-
-def test_an_agent_behind_a_proxy_that_forwards_only_the_commands_path_remains_the_destination(agent: Agent) -> None:
-    campaign(agent, "job", "a", 60000)
-    for path, commands in (("/elections/default", ("elect leaders", "elect shards", "elect shards orders", "watch")),
-                           ("/elections/batch", ("elect leaders batch", "-k batch elect leaders")),
-                           ("/election/default/job", ("elect resign job a", "watch job")),
-                           ("/election/batch/vacant", ("-k batch watch vacant",))):
-        status, _, body = agent.http("GET", path)
-        expect_destination(commands, http_response(status, body), *USES_AGENT, path)
-
-
-IN_A_REPLICA = """
-import fcntl, http.server, socket, struct, subprocess, sys, threading
-fcntl.ioctl(socket.socket(), 0x8914, struct.pack("16sH22x", b"lo", 1))
-status, body, *command = sys.argv[1:]
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        self.wfile.write(f"HTTP/1.1 {status} X\\r\\ncontent-length: {len(body)}\\r\\n\\r\\n{body}".encode())
-if body:
-    threading.Thread(target=http.server.HTTPServer(("127.0.0.1", 8080), Handler).serve_forever, daemon=True).start()
-sys.exit(subprocess.run(command, timeout=60).returncode)
+# The agent has a store of its own, in which "stranger" leads. The service's store is a Redis server, in which "web-1" leads.
+HOST = """
+redis-server --port 0 --unixsocket redis.sock --save '' >redis.log & redis=$!
+election-agent --store=memory --bind=127.0.0.1 --http.port=8080 --grpc.port=8080 --threads=1 2>agent.log & agent=$!
+trap 'kill $agent $redis; wait' EXIT
+store=unix://$PWD/redis.sock
+until electctl elect campaign job stranger 10m; do sleep 0.1; done >setup.log 2>&1
+until electctl elect handover job web-1 10m --store "$store"; do sleep 0.1; done >>setup.log 2>&1
 """
 
 
-def test_the_agents_store_is_used_unless_an_agent_has_the_default_port(agents: Callable[..., Agent], tmp_path: pathlib.Path) -> None:
-    """The port replays the responses of real agents and of applications. Nothing listens at the store's address."""
-    def doctor(status: int, body: object) -> str:
-        done = subprocess.run([*NAMESPACE, sys.executable, "-c", IN_A_REPLICA, str(status), json.dumps(body) if body else "", BUILD / "electctl", "doctor"],
-                              env={**os.environ, "EA_STORE": "postgres://app@127.0.0.1:5432/app"}, capture_output=True, text=True, timeout=120)
-        assert done.returncode == 1 and "localhost:8080" in done.stdout, done
-        return done.stdout
-
-    if subprocess.run([*NAMESPACE, "true"], capture_output=True, timeout=60).returncode != 0:
+@pytest.fixture
+def host(tmp_path: pathlib.Path):
+    """Runs a script on such a host. The script is the first process of a PID namespace, so nothing outlives it."""
+    isolated = [*NAMESPACE, "--pid", "--fork", "--kill-child", "--mount-proc"]
+    if subprocess.run([*isolated, "true"], capture_output=True, timeout=60).returncode != 0:
         pytest.skip("cannot create a network namespace")
-    for response in (0, None), (200, {"state": "active"}), (404, {"code": "NOT_FOUND"}), (401, {"message": "log in"}), (200, "<html>"):
-        assert "EA_STORE was examined" in doctor(*response)
-    for agent in agents("open"), agents("closed", AUTH_TOKENS_FILE=Callers(tmp_path / "tokens", ops="admin *").path):
-        assert "postgres" not in doctor(*agent.start().json("GET", "/status"))
+
+    def run(script: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run([*isolated, sys.executable, "-c", LOOPBACK_UP, "bash", "-c", HOST + script], cwd=tmp_path,
+                              env={**os.environ, "PATH": f"{BUILD}:{os.environ['PATH']}"}, capture_output=True, text=True, timeout=60 * SLOW)
+    return run
+
+
+@pytest.mark.parametrize("variable", ["EA_STORE", "ELECTCTL_STORE"])
+def test_a_store_in_a_variable_is_used_although_an_agent_has_the_default_port(host, variable):
+    done = host(f"""set -e; export {variable}=$store
+        electctl elect leader job
+        electctl elect leaders | grep -o 'web-1\\|stranger'
+        electctl doctor | grep -c 'localhost:8080\\|^wrong' || true
+        electctl elect resign job web-1 >/dev/null
+        electctl elect leader job --host localhost:8080""")
+    assert (done.returncode, done.stdout.split(), done.stderr) == (0, ["web-1", "web-1", "0", "stranger"], "")
+
+
+@pytest.mark.parametrize("variable", ["EA_STORE", "ELECTCTL_STORE"])
+def test_control_uses_the_default_agent_and_fails_while_it_is_down(host, variable):
+    done = host(f"""electctl control set-status standby >/dev/null; export {variable}=$store
+        electctl control status | grep ^state
+        kill $agent; wait $agent
+        electctl control status; echo $?""")
+    assert done.stdout.split() == ["state", "standby", "3"], done
+    assert done.stderr.count(f"ignoring {variable} and using the agent at localhost:8080") == 2
+
+
+def test_run_does_not_bypass_a_standby_agent_unless_the_user_selects_the_store(host):
+    done = host("""electctl control set-status standby >/dev/null; export EA_STORE=$store
+        electctl run backup --wait 0 -- echo default; echo $?
+        electctl run backup --wait 0 --host localhost:8080 -- echo agent || echo refused
+        electctl run backup --host none -- echo store""")
+    assert done.stdout.split() == [str(WRONG_USE), "refused", "store"], done
+    assert "pass --host localhost:8080 to use this host's agent, or --host none to use EA_STORE" in done.stderr

@@ -212,7 +212,7 @@ def warnings(*words, **env):
 RUN = ("run", "--schedule=never", "job", "--", "true")
 
 
-@pytest.mark.parametrize("name, advice", [("EA_STORE", "set ELECTCTL_STORE"), ("EA_REDIS_URLS", "set ELECTCTL_STORE"),
+@pytest.mark.parametrize("name, advice", [("EA_REDIS_URLS", "set ELECTCTL_STORE, with any ELECTCTL_KEY_PREFIX and ELECTCTL_REDIS_MODE"),
                                           ("ELECTION_ENDPOINTS", "set ELECTCTL_HOST"), ("ELECTCTL_STORE_URL", "set ELECTCTL_STORE or ELECTCTL_HOST"),
                                           ("ELECTCTL_STROE", "did you mean ELECTCTL_STORE?"), ("ELECTL_STORE", "did you mean ELECTCTL_STORE?"),
                                           ("electctl_host", "did you mean ELECTCTL_HOST?")])
@@ -234,53 +234,18 @@ def test_only_typos_are_reported_once_a_target_is_selected(option):
     assert warnings(*words, ELECTCTL_KEY_PREFX="x") == ["ELECTCTL_KEY_PREFX: unknown variable; did you mean ELECTCTL_KEY_PREFIX?"]
 
 
-OTHER_PREFIX = {"EA_STORE": SECRET_URL, "EA_KEY_PREFIX": "billing"}
+def test_a_typo_is_reported_with_the_error_that_it_causes():
+    assert warnings(*RUN, EA_STORE=SECRET_URL, ELECTCTL_STROE=SECRET_URL) == ["ELECTCTL_STROE: unknown variable; did you mean ELECTCTL_STORE?"]
 
 
-@pytest.mark.parametrize("env, advice", [
-    ({}, "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX"),
-    ({"EA_KEY_PREFIX": ""}, "ELECTCTL_STORE"),
-    ({"EA_KEY_PREFIX": "", "EA_REDIS_PREFIX": "billing"}, "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX"),
-    ({"EA_REDIS_PREFIX": "billing"}, "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX"),
-    ({"EA_STORE": "", "EA_REDIS_URLS": SECRET_URL}, "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX"),
-    ({"ELECTCTL_KEY_PREFIX": "billing"}, "ELECTCTL_STORE"),
-    ({"EA_REDIS_MODE": "cluster"}, "ELECTCTL_STORE, ELECTCTL_KEY_PREFIX and ELECTCTL_REDIS_MODE"),
-    ({"EA_REDIS_MODE": "cluster", "EA_KEY_PREFIX": ""}, "ELECTCTL_STORE and ELECTCTL_REDIS_MODE"),
-    ({"EA_REDIS_MODE": "cluster", "EA_STORE": "postgres://127.0.0.1:1/app"}, "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX"),
-])
-def test_advice_to_select_the_store_names_every_variable(env, advice):
-    (warning,) = (line for line in warnings(*RUN, **OTHER_PREFIX | env) if line.startswith("EA_"))
-    assert warning.endswith(f"to select another destination, set {advice}")
-    assert Electctl().run(*RUN, host="none", **OTHER_PREFIX | env)[2].endswith(f"a store or an agent; set {advice}\n")
-
-
-def both_stores(url):
-    return {"EA_STORE": url, "ELECTCTL_STORE": url}
-
-
-@pytest.mark.parametrize("options, env, ignored", [
-    ([], {}, "EA_KEY_PREFIX"),
-    (["--store", SECRET_URL], {"ELECTCTL_STORE": ""}, "EA_KEY_PREFIX"),
-    ([], {"ELECTCTL_STORE": "", "ELECTCTL_REDIS": SECRET_URL}, "EA_KEY_PREFIX"),
-    ([], {"EA_STORE": "", "EA_STORE_URL": SECRET_URL}, "EA_KEY_PREFIX"),
-    ([], {"EA_STORE": "", "EA_REDIS_URLS": SECRET_URL}, "EA_KEY_PREFIX"),
-    ([], {"EA_REDIS_PREFIX": "old"}, "EA_KEY_PREFIX"),
-    ([], {"EA_KEY_PREFIX": "", "EA_REDIS_PREFIX": "billing"}, "EA_REDIS_PREFIX"),
-    ([], {"EA_KEY_PREFIX": "election.ela"}, "EA_KEY_PREFIX"),  # Redis has no schemas
-    ([], {**both_stores("postgres://127.0.0.1:1/app"), "EA_KEY_PREFIX": "election.billing"}, "EA_KEY_PREFIX"),
-    ([], {**both_stores("postgres://127.0.0.1:1/app"), "EA_KEY_PREFIX": "election.ela"}, None),
-    ([], {"EA_KEY_PREFIX": "ela", "EA_REDIS_PREFIX": "old"}, None),
-    ([], {"EA_KEY_PREFIX": ""}, None),
-    ([], {"EA_STORE": "redis://127.0.0.1:2"}, None),
-    ([], {"EA_STORE": ""}, None),
-    ([], {"ELECTCTL_KEY_PREFIX": "ela"}, None),
-    (["--key-prefix=ela"], {}, None),
-    (["--redis-prefix=cron"], {}, None),
-    (["--host=127.0.0.1:1"], {}, None),
-])
-def test_ignored_key_prefix_is_reported_unless_the_setup_is_correct(options, env, ignored):
-    expected = [f'{ignored}: using the default key prefix "ela" on the same store; set ELECTCTL_KEY_PREFIX'] if ignored else []
-    assert warnings("run", *options, *RUN[1:], **OTHER_PREFIX | both_stores(SECRET_URL) | env) == expected
+def test_the_agents_store_is_not_used_with_the_default_prefix_unless_that_is_specified(redis):
+    env = {"EA_STORE": redis.url, "EA_KEY_PREFIX": "billing", "ELECTCTL_STORE": redis.url}
+    command = ("run", "job", "--", "echo", "ran")
+    code, out, err = Electctl().run(*command, **env)
+    assert (code, out) == (WRONG_USE, "") and "set ELECTCTL_KEY_PREFIX" in err
+    assert redis.call("DBSIZE") == 0
+    for prefix in "billing", "ela":
+        assert Electctl().run(*command, **env, ELECTCTL_KEY_PREFIX=prefix)[:2] == (YES, "ran\n")
 
 
 # --- messages ---

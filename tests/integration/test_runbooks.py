@@ -37,7 +37,7 @@ def schedule(lease, work=schedule):
 
 
 def operator_environment(directory: pathlib.Path) -> dict[str, str]:
-    """Ignores a developer's agent on localhost:8080. test_default_agent.py covers the check of that port."""
+    """Ignores a developer's agent on localhost:8080. test_default_agent.py covers an agent on that port."""
     return {**installed_environment(directory), "ELECTCTL_HOST": "none"}
 
 

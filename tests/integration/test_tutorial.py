@@ -32,7 +32,7 @@ def wait_for_a_term(clock: Clock, condition: Callable[[], object], what: str) ->
 
 def open_shell(request: pytest.FixtureRequest, directory: pathlib.Path, url: str) -> Shell:
     save_python_files(PAGE, directory)
-    # Port 8080 of this machine is not the test's. test_default_agent.py covers the check of that port.
+    # Port 8080 of this machine is not the test's. test_default_agent.py covers an agent on that port.
     env = {**installed_environment(directory), "ELECTCTL_HOST": "none"}
     shell = Shell(directory, env, {URL: url, "8001": str(free_port()), "8002": str(free_port())})
     request.addfinalizer(shell.close)

@@ -1,22 +1,21 @@
-/* Decides whether a command uses agents or a store. The rules and results are in command.h. Stateless. */
+/*
+ * Decides whether a command uses agents or a store. The rules and results are in command.h. The result depends only
+ * on the arguments and the environment, because a program that happens to run on this host can have another store.
+ * Stateless.
+ */
 #pragma once
 
-#include "electctl/destination/probe.h"
+#include "electctl/command.h"
 
 #define DESTINATION_NO_HOST "none"
-
-/* probe_finds_agent(), or a test's replacement. */
-typedef bool destination_probe(const struct invocation *invocation, enum probe_depth depth);
-
-/* Calls `has_agent` at most once, and only if the result depends on it. Has no other effect. */
-enum destination destination_choose(const struct invocation *invocation, char *const *env,
-                                    destination_probe *has_agent);
+/* For advice. With the wrong prefix or mode, a command would use other elections on the same servers. */
+#define DESTINATION_STORE_VARIABLES "ELECTCTL_STORE, with any ELECTCTL_KEY_PREFIX and ELECTCTL_REDIS_MODE"
 
 /*
- * Sets invocation->destination, and completes the store options for it. Reports a fallback and ignored variables on
- * standard error. Fails with EA_CONFIG. A conflict is reported later, by settings_for_destination().
+ * Sets invocation->destination, and completes the store options for it. Fails with EA_CONFIG if the destination is
+ * missing or ambiguous. A conflict between options is reported later, by settings_for_destination().
  */
-enum err destination_resolve(struct invocation *invocation, char *const *env, destination_probe *has_agent,
+enum err destination_resolve(struct invocation *invocation, char *const *env,
                              struct error *error) EA_MUST_CHECK;
 
 /* Whether the command takes its path for a store. On that path, a conflict fails when the store is opened. */

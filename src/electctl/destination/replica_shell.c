@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "base/postgres_url.h"
 #include "config/store_url.h"
-#include "electctl/destination/destination.h"
 #include "electctl/destination/settings.h"
 
 /* An alias follows the variable that overrides it. */
@@ -58,33 +57,6 @@ enum err replica_shell_apply(struct invocation *invocation, char *const *env, st
     return err;
 }
 
-static bool is_set(char *const *env, struct str name)
-{
-    return str_of(env_get(env, name)).n > 0;
-}
-
-/* Returns the name of the variable from which an agent would take its key prefix. */
-static struct str prefix_variable(char *const *env)
-{
-    return is_set(env, STR("EA_KEY_PREFIX")) ? STR("EA_KEY_PREFIX") : STR("EA_REDIS_PREFIX");
-}
-
-const char *replica_shell_advice(const struct invocation *invocation, char *const *env)
-{
-    bool needs_prefix = is_set(env, prefix_variable(env)) && !settings_has_prefix(invocation);
-    bool needs_mode = is_set(env, STR("EA_REDIS_MODE")) && !is_postgres(store_url(env));
-    if (needs_prefix && needs_mode) {
-        return "ELECTCTL_STORE, ELECTCTL_KEY_PREFIX and ELECTCTL_REDIS_MODE";
-    }
-    if (needs_prefix) {
-        return "ELECTCTL_STORE and ELECTCTL_KEY_PREFIX";
-    }
-    if (needs_mode) {
-        return "ELECTCTL_STORE and ELECTCTL_REDIS_MODE";
-    }
-    return "ELECTCTL_STORE";
-}
-
 /* Like store_url(), but also finds the store of an agent that is configured with EA_REDIS_URLS. */
 static struct str agent_store_url(char *const *env)
 {
@@ -92,37 +64,30 @@ static struct str agent_store_url(char *const *env)
     return url.n > 0 ? url : str_of(env_get(env, STR("EA_REDIS_URLS")));
 }
 
-/* Returns true if the default key prefix reaches the agent's elections. */
-static bool default_prefix_suffices(char *const *env)
+/* Returns true if the default key prefix reaches the elections that have `prefix` on the store at `url`. */
+static bool is_default_prefix(struct str prefix, struct str url)
 {
-    struct str prefix = str_of(env_get(env, prefix_variable(env)));
-    if (prefix.n == 0 || str_eq(prefix, STR("ela"))) {
-        return true;
-    }
-    /* On PostgreSQL, the default prefix also finds its tables in another schema. */
-    return is_postgres(agent_store_url(env)) && str_ends(prefix, STR(".ela"));
+    /* The default prefix might find the tables in another schema too, but prefers any on the search path. */
+    return prefix.n == 0 || str_eq(prefix, STR("ela")) ||
+           (is_postgres(url) && str_eq(prefix, STR("election.ela")));
 }
 
-/* Returns true if the command connects directly to the store that the agent's variables specify. */
-static bool uses_agent_store(const struct invocation *invocation, char *const *env)
+enum err replica_shell_check_prefix(const struct invocation *invocation, char *const *env,
+                                    struct error *error)
 {
+    const char *name = str_of(env_get(env, STR("EA_KEY_PREFIX"))).n > 0 ? "EA_KEY_PREFIX" : "EA_REDIS_PREFIX";
+    struct str url = agent_store_url(env);
     struct election_config config;
-    if (!destination_is_store(invocation->destination)) {
-        return false;
+    if (settings_has_prefix(invocation) || is_default_prefix(str_of(env_get(env, str_of(name))), url)) {
+        return EA_OK;
     }
-    if (settings_for_store(&config, invocation, &(struct error){0}) != EA_OK) {
-        return false; /* The command reports its conflicting options itself. */
+    /* The command reports conflicting options itself. */
+    if (settings_for_store(&config, invocation, &(struct error){0}) != EA_OK ||
+        !str_eq(url, str_of(config.store))) {
+        return EA_OK;
     }
-    return str_eq(agent_store_url(env), str_of(config.store));
-}
-
-bool replica_shell_ignores_prefix(const struct invocation *invocation, char *const *env, struct str name)
-{
-    if (!str_eq(name, prefix_variable(env))) {
-        return false;
-    }
-    if (settings_has_prefix(invocation)) {
-        return false; /* The command has a prefix of its own, or has inherited the agent's. */
-    }
-    return !default_prefix_suffices(env) && uses_agent_store(invocation, env);
+    return error_set(error, EA_CONFIG,
+                     "missing key prefix: %s is set for the same store, but does not apply to %s; set "
+                     "ELECTCTL_KEY_PREFIX to its value, or to \"ela\" for the default prefix",
+                     name, settings_store_name(invocation));
 }

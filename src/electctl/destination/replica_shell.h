@@ -13,8 +13,6 @@ bool replica_shell_has_store(char *const *env);
 enum err replica_shell_apply(struct invocation *invocation, char *const *env,
                              struct error *error) EA_MUST_CHECK;
 
-/* Returns the variables that the user must set to reach the agent's elections, as text for a message. */
-const char *replica_shell_advice(const struct invocation *invocation, char *const *env);
-
-/* Whether `name` is the variable with the agent's key prefix, and the command uses that store without it. */
-bool replica_shell_ignores_prefix(const struct invocation *invocation, char *const *env, struct str name);
+/* Fails with EA_CONFIG if the store options select the agent's store, but lack the agent's key prefix. */
+enum err replica_shell_check_prefix(const struct invocation *invocation, char *const *env,
+                                    struct error *error) EA_MUST_CHECK;

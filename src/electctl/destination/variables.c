@@ -6,17 +6,15 @@
 #include "config/store_url.h"
 #include "config/suggest.h"
 #include "electctl/destination/destination.h"
-#include "electctl/destination/replica_shell.h"
-#include "electctl/destination/settings.h"
 
 #define SHOWN_BYTES 80
 #define TYPOS_MAX   2
 
 /* The variables that select a destination in the agent and the client libraries, and one that resembles them. */
 static const char *const equivalents[][2] = {
-    {"EA_STORE", "ELECTCTL_STORE"},
-    {"EA_REDIS_URLS", "ELECTCTL_STORE"},
-    {"ELECTION_STORE", "ELECTCTL_STORE"},
+    {"EA_STORE", "ELECTCTL_HOST"}, /* only for the commands that prefer an agent */
+    {"EA_REDIS_URLS", DESTINATION_STORE_VARIABLES},
+    {"ELECTION_STORE", DESTINATION_STORE_VARIABLES},
     {"ELECTION_ENDPOINTS", "ELECTCTL_HOST"},
 };
 
@@ -40,50 +38,29 @@ static const char *closest_variable(struct str name)
     return closest;
 }
 
-/* Returns the variable to set instead of one that belongs to another program, or NULL. */
-static const char *equivalent_variable(struct str name, struct str value)
+/* Returns what to set instead of a variable that belongs to another program, or NULL. */
+static const char *advice_for(const struct command *command, struct str name, struct str value)
 {
     /* Only an agent can serve a store that has a name instead of a URL, such as "embedded". */
     for (size_t i = 0; i < ARRAY_LENGTH(equivalents) && value.n > 0; i++) {
         if (str_eq(name, str_of(equivalents[i][0])) && !config_store_is_name(value)) {
-            return equivalents[i][1];
+            return command_prefers_store(command) ? equivalents[i][1] : "ELECTCTL_HOST";
         }
     }
     return NULL;
 }
 
-/* Returns what to set instead of a variable that belongs to another program, as text for a message, or NULL. */
-static const char *advice_for(const struct invocation *invocation, char *const *env, struct str name,
-                              struct str value)
-{
-    const char *equivalent = equivalent_variable(name, value);
-    if (equivalent == NULL) {
-        return NULL;
-    }
-    bool selects_store = str_eq(str_of(equivalent), STR("ELECTCTL_STORE"));
-    if (!selects_store || !command_accepts_store(invocation->command)) {
-        return "ELECTCTL_HOST";
-    }
-    if (settings_store_source(invocation) != OPTION_DEFAULT) {
-        return NULL; /* The user has already set electctl's own variable, which gets its own warning. */
-    }
-    return replica_shell_advice(invocation, env);
-}
-
 /*
- * Appends the reason why a variable has no effect, or nothing. If a destination is selected, only typos and a key
- * prefix are reported, because other variables can be meant for a calling script or for the command of `run`.
+ * Appends the reason why a variable has no effect, or nothing. If a destination is selected, only typos are
+ * reported, because other variables can be meant for a calling script or for the command of `run`.
  */
-static void describe(const struct invocation *invocation, char *const *env, struct str name, struct str value,
-                     struct buf *out)
+static void describe(const struct invocation *invocation, struct str name, struct str value, struct buf *out)
 {
     const char *closest = closest_variable(name);
-    const char *advice = advice_for(invocation, env, name, value);
+    const char *advice = advice_for(invocation->command, name, value);
     bool is_store = str_eq(name, STR("ELECTCTL_STORE")) || str_eq(name, STR("ELECTCTL_REDIS"));
     if (closest != NULL && !str_eq(name, str_of(closest))) {
         buf_format(out, "unknown variable; did you mean %s?", closest);
-    } else if (replica_shell_ignores_prefix(invocation, env, name)) {
-        buf_format(out, "using the default key prefix \"ela\" on the same store; set ELECTCTL_KEY_PREFIX");
     } else if (invocation->destination != DESTINATION_DEFAULT_AGENT) {
         return;
     } else if (value.n == 0 && (is_store || str_eq(name, STR("ELECTCTL_HOST")))) {
@@ -108,7 +85,7 @@ void variables_warn(const struct invocation *invocation, char *const *env)
         struct str name;
         struct str value = str_of(option_split(*entry, &name));
         struct buf reason = BUF_EMPTY;
-        describe(invocation, env, name, value, &reason);
+        describe(invocation, name, value, &reason);
         if (reason.n > 0) {
             char shown[SHOWN_BYTES];
             (void)str_escape(name, shown, sizeof shown);

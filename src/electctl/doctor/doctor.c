@@ -314,13 +314,6 @@ static bool run_checks(struct doctor *doctor, const struct invocation *invocatio
         check_leaders(doctor, &session);
         direct_close(session.direct);
     }
-    /* Scripts rely on this command to fail while the default agent is down. */
-    if (invocation->destination == DESTINATION_REPLICA_STORE &&
-        strcmp(invocation->global->host, DESTINATION_NO_HOST) != 0) {
-        doctor_report(doctor, GRADE_WRONG, invocation->global->host,
-                      "agent unreachable, so EA_STORE was examined; if the replicas use election-agent exec, "
-                      "pass --host " DESTINATION_NO_HOST);
-    }
     if (config.store != NULL && json_object_size(doctor->store_ids) > 0) {
         compare_store_ids(doctor, invocation, &config);
     }
