@@ -541,16 +541,16 @@ static void the_pod_decides_whether_a_deleted_lease_is_created_again(void **stat
 {
     enum situation { HEALTHY, UNHEALTHY, STOPPED };
     static const struct {
-        enum situation situation;
         const char *uid; /* NULL if the pod is gone */
+        enum situation situation;
         bool is_terminating;
         bool creates;
         bool leads;
     } rows[] = {
-        {HEALTHY, "pod-1", true, true, false},     {UNHEALTHY, "pod-1", true, true, false},
-        {STOPPED, "pod-1", true, true, false},     {HEALTHY, "pod-1", false, true, true},
-        {UNHEALTHY, "pod-1", false, false, false}, {STOPPED, "pod-1", false, false, false},
-        {HEALTHY, "pod-2", true, false, false},    {HEALTHY, NULL, true, false, false},
+        {"pod-1", HEALTHY, true, true, false},     {"pod-1", UNHEALTHY, true, true, false},
+        {"pod-1", STOPPED, true, true, false},     {"pod-1", HEALTHY, false, true, true},
+        {"pod-1", UNHEALTHY, false, false, false}, {"pod-1", STOPPED, false, false, false},
+        {"pod-2", HEALTHY, true, false, false},    {NULL, HEALTHY, true, false, false},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct scene s;
