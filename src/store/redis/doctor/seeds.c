@@ -10,6 +10,7 @@ struct cluster_seed {
     struct cluster_seeds *seeds;
     struct redis_conn conn;
     bool done;
+    struct node_ids ids;
     char failure[sizeof((struct error *)0)->text]; /* empty once the seed has returned a slot map */
 };
 
@@ -17,6 +18,7 @@ struct cluster_seeds {
     struct cluster_primary *primaries;
     size_t n_primaries;
     unsigned n_assigned_slots;
+    const struct cluster_seed *source; /* of the primaries */
     size_t n;
     struct cluster_seed items[];
 };
@@ -89,8 +91,10 @@ static enum err on_slots_reply(void *user, const struct resp_value *value)
         finish(seed, "it knows no slots; add it to the cluster, or remove it from redis.urls");
     } else {
         if (seed->seeds->primaries == NULL) {
+            seed->seeds->source = seed;
             read_map(seed, value);
         }
+        node_ids_set(&seed->ids, value);
         finish(seed, "");
     }
     return EA_OK;
@@ -150,6 +154,7 @@ void seeds_free(struct cluster_seeds *seeds)
     }
     for (size_t i = 0; i < seeds->n; i++) {
         conn_fini(&seeds->items[i].conn);
+        node_ids_fini(&seeds->items[i].ids);
     }
     for (size_t i = 0; i < seeds->n_primaries; i++) {
         redis_address_free(seeds->primaries[i].address);
@@ -173,6 +178,10 @@ void seeds_report(const struct cluster_seeds *seeds, const struct redis_examine_
         if (seed->failure[0] != '\0') {
             findings_emit(options, has_map ? REDIS_NOTE : REDIS_WRONG, seed->conn.options.address->text,
                           "seed is unusable: %s", seed->failure);
+        } else if (node_ids_are_disjoint(&seed->ids, &seeds->source->ids)) {
+            findings_emit(options, REDIS_WRONG, seed->conn.options.address->text,
+                          "this seed and %s belong to different Redis Clusters; correct redis.urls",
+                          seeds->source->conn.options.address->text);
         }
     }
     if (has_map && seeds->n_assigned_slots < REDIS_SLOTS) {

@@ -7,6 +7,8 @@
  * the copy in another primary's record is used (primary_record.c). The probe runs on worker 0, with temporary
  * connections. A read-only store polls an empty deployment until another process stores the layout.
  *
+ * A cluster's seeds vote first (membership.c), because another cluster's layout would elect second leaders.
+ *
  * Storing the layout creates the store. A process with the default key prefix does not do that if the scan finds only
  * a store with REDIS_SCHEMA_PREFIX. It polls instead, until another process creates or restores its store.
  */
@@ -16,6 +18,7 @@
 #include "base/mem.h"
 #include "store/redis/conn/handshake.h"
 #include "store/redis/schema/layout.h"
+#include "store/redis/topology/membership.h"
 #include "store/redis/topology/topology.h"
 #include "store/redis/worker/health.h"
 #include "store/redis/worker/scan.h"
@@ -55,6 +58,8 @@ struct redis_layout_probe {
     struct redis_worker *worker;
     void (*on_layout)(struct redis_store *store, enum redis_layout layout);
     struct probed_server *servers;
+    struct cluster_membership *clusters[REDIS_NODES_MAX];
+    size_t n_clusters; /* 0 outside cluster mode */
     enum layout_value values[REDIS_NODES_MAX];
     bool found_other_store; /* the scan has found a store with REDIS_SCHEMA_PREFIX */
     bool withholds_layout;  /* for that reason, this store is not created */
@@ -110,9 +115,35 @@ static void forget_empty_reply(const struct probed_server *server)
     }
 }
 
+static bool has_several_seeds(const struct redis_layout_probe *probe, unsigned node)
+{
+    return is_cluster(probe) && probe->store->deployment.urls[node].n_servers > 1;
+}
+
+/* The probe has only one connection for all seeds, so several seeds vote over separate connections. */
+static size_t seed_index(const struct probed_server *server)
+{
+    return server->owns_address || has_several_seeds(server->probe, server->node) ? MEMBERSHIP_NO_SEED : 0;
+}
+
+/* A single seed wins with its slot map, which precedes the replies to the probe's commands. */
+static bool awaits_vote(const struct probed_server *server)
+{
+    return has_several_seeds(server->probe, server->node) &&
+           membership_ids(server->probe->clusters[server->node]) == NULL;
+}
+
+static void on_chosen(void *user, struct redis_conn *conn)
+{
+    schedule_evaluation(user);
+}
+
 static void on_up(struct redis_conn *conn)
 {
     struct probed_server *server = conn->options.user;
+    if (is_cluster(server->probe)) {
+        membership_on_up(server->probe->clusters[server->node], conn, seed_index(server));
+    }
     report_state(server, QUORUM_NODE_CHECKING, "connected");
     schedule_evaluation(server->probe);
 }
@@ -140,6 +171,9 @@ static void try_next_seed(struct probed_server *server)
 static void on_down(struct redis_conn *conn, const char *reason)
 {
     struct probed_server *server = conn->options.user;
+    if (is_cluster(server->probe)) {
+        membership_on_down(server->probe->clusters[server->node], conn, seed_index(server));
+    }
     if (!server->probe->finished) {
         report_state(server, QUORUM_NODE_DOWN, reason);
         forget_empty_reply(server);
@@ -223,8 +257,7 @@ static void handle_rejection(struct probed_server *server, struct str error)
      * CLUSTERDOWN can mean that this server was removed from its cluster. If there are other seeds, drop the
      * connection so that the next one is tried.
      */
-    if (is_cluster(server->probe) && redis_error_is(failure, "CLUSTERDOWN") &&
-        server->probe->store->deployment.urls[server->node].n_servers > 1) {
+    if (redis_error_is(failure, "CLUSTERDOWN") && has_several_seeds(server->probe, server->node)) {
         conn_abort(&server->conn, failure->advice);
     }
 }
@@ -443,6 +476,9 @@ static enum layout_value layout_for_new_deployment(const struct redis_layout_pro
 static void send_commands(struct redis_layout_probe *probe, const struct layout_decision *decision)
 {
     for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        if (awaits_vote(server)) {
+            continue;
+        }
         bool needs_copy = probe->reads_copies && probe->values[server->node] == LAYOUT_UNKNOWN;
         if (needs_copy && !server->pending && conn_is_ready(&server->conn) &&
             (server->has_copy || !server->map_requested)) {
@@ -556,6 +592,9 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     struct redis_layout_probe *probe = CONTAINER_OF(timer, struct redis_layout_probe, timer);
     probe->timed_out = true;
     probe->reads_copies = is_cluster(probe);
+    for (size_t i = 0; i < probe->n_clusters; i++) {
+        membership_recheck(probe->clusters[i]);
+    }
     for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
         server->paused = false;
         server->poll_due = true;
@@ -583,7 +622,22 @@ struct redis_layout_probe *layout_probe_new(struct redis_store *store,
     for (unsigned i = 0; i < store->deployment.n_nodes; i++) {
         add_server(probe, i, 0, &store->deployment.urls[i].servers[0])->stores_layout = true;
     }
+    probe->n_clusters = is_cluster(probe) ? store->deployment.n_nodes : 0;
+    for (unsigned i = 0; i < probe->n_clusters; i++) {
+        probe->clusters[i] = membership_new(&(struct membership_options){
+            .worker = probe->worker,
+            .node = i,
+            .connects_to_seeds = has_several_seeds(probe, i),
+            .on_chosen = on_chosen,
+            .user = probe,
+        });
+    }
     return probe;
+}
+
+const struct node_ids *layout_probe_cluster_ids(const struct redis_layout_probe *probe, unsigned node)
+{
+    return membership_ids(probe->clusters[node]);
 }
 
 /* Any connected server can lead to a copy of the layout, and so can a seed that has not been tried yet. */
@@ -618,12 +672,20 @@ void layout_probe_close(struct redis_layout_probe *probe)
     for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
         conn_close(&server->conn);
     }
+    for (size_t i = 0; i < probe->n_clusters; i++) {
+        membership_close(probe->clusters[i]);
+    }
 }
 
 bool layout_probe_is_closed(const struct redis_layout_probe *probe)
 {
     for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
         if (!conn_is_closed(&server->conn)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < probe->n_clusters; i++) {
+        if (!membership_is_closed(probe->clusters[i])) {
             return false;
         }
     }
@@ -640,6 +702,9 @@ void layout_probe_free(struct redis_layout_probe *probe)
             redis_address_free((struct redis_address *)server->address);
         }
         mem_free(server);
+    }
+    for (size_t i = 0; i < probe->n_clusters; i++) {
+        membership_free(probe->clusters[i]);
     }
     mem_free(probe);
 }

@@ -43,22 +43,25 @@ void node_ids_set(struct node_ids *ids, const struct resp_value *map)
     qsort(ids->hashes, ids->n, sizeof *ids->hashes, compare_hashes);
 }
 
+void node_ids_copy(struct node_ids *ids, const struct node_ids *from)
+{
+    mem_free(ids->hashes);
+    *ids = (struct node_ids){.hashes = mem_alloc((from->n + 1) * sizeof *ids->hashes), .n = from->n};
+    for (size_t i = 0; i < from->n; i++) {
+        ids->hashes[i] = from->hashes[i];
+    }
+}
+
 void node_ids_fini(struct node_ids *ids)
 {
     mem_free(ids->hashes);
 }
 
-bool node_ids_exclude(const struct node_ids *ids, const struct resp_value *map)
+bool node_ids_are_disjoint(const struct node_ids *a, const struct node_ids *b)
 {
-    bool has_other = false;
-    for (size_t i = 0; ids->n > 0 && i < length_of(map); i++) {
-        for (size_t j = FIRST_SERVER; j < length_of(&map->items[i]); j++) {
-            uint64_t id = node_id_of(&map->items[i].items[j]);
-            if (bsearch(&id, ids->hashes, ids->n, sizeof id, compare_hashes) != NULL) {
-                return false;
-            }
-            has_other = has_other || id != 0;
-        }
+    bool are_disjoint = a->n > 0 && b->n > 0;
+    for (size_t i = 0; are_disjoint && i < a->n; i++) {
+        are_disjoint = bsearch(&a->hashes[i], b->hashes, b->n, sizeof *b->hashes, compare_hashes) == NULL;
     }
-    return has_other;
+    return are_disjoint;
 }

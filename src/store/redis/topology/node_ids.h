@@ -17,7 +17,8 @@ uint64_t node_id_of(const struct resp_value *entry);
 
 /* Replaces the IDs with those of all primaries and replicas in `map`, a reply to CLUSTER SLOTS. */
 void node_ids_set(struct node_ids *ids, const struct resp_value *map);
+void node_ids_copy(struct node_ids *ids, const struct node_ids *from);
 void node_ids_fini(struct node_ids *ids);
 
 /* Returns true if both sides have IDs, and none in common. */
-bool node_ids_exclude(const struct node_ids *ids, const struct resp_value *map);
+bool node_ids_are_disjoint(const struct node_ids *a, const struct node_ids *b);

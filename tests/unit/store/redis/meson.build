@@ -17,6 +17,7 @@ foreach source : [
   'schema/test_wire.c',
   'topology/test_node_ids.c',
   'topology/test_run_ids.c',
+  'topology/test_seed_vote.c',
   'worker/test_group.c',
   'worker/test_pacing.c',
 ]

@@ -40,12 +40,18 @@ static void a_map_is_foreign_only_if_no_id_is_known(void **state)
         {"ab", "", false},   {"ab", "-", false}, {"", "c", false},    {"-", "c", false},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        struct node_ids ids = {0};
+        struct node_ids known = {0};
+        struct node_ids listed = {0};
         struct test_map map;
-        node_ids_set(&ids, map_of(&map, str_of(rows[i].known)));
-        assert_int_equal(node_ids_exclude(&ids, map_of(&map, str_of(rows[i].listed))), rows[i].is_foreign);
-        assert_false(node_ids_exclude(&ids, &(struct resp_value){.type = RESP_ERROR}));
-        node_ids_fini(&ids);
+        node_ids_set(&listed, map_of(&map, str_of(rows[i].known)));
+        node_ids_copy(&known, &listed);
+        node_ids_set(&listed, map_of(&map, str_of(rows[i].listed)));
+        assert_int_equal(node_ids_are_disjoint(&known, &listed), rows[i].is_foreign);
+        assert_int_equal(node_ids_are_disjoint(&listed, &known), rows[i].is_foreign);
+        node_ids_set(&listed, &(struct resp_value){.type = RESP_ERROR});
+        assert_false(node_ids_are_disjoint(&known, &listed));
+        node_ids_fini(&known);
+        node_ids_fini(&listed);
     }
 }
 

@@ -1,0 +1,41 @@
+/*
+ * Decides when a process follows the seeds of a URL to a Redis Cluster. DESIGN.md explains the rules. The function
+ * performs no I/O, and the caller owns the structs.
+ */
+#pragma once
+
+#include "store/redis/topology/node_ids.h"
+
+/* How long a new process waits for seeds that have neither replied nor failed. It equals the connect timeout. */
+#define SEED_PENDING_WAIT_MS INT64_C(1000)
+/* After an outage, a reachable server is connected again within this time: a timeout, a backoff and a handshake. */
+#define SEED_RECONNECT_WAIT_MS INT64_C(3000)
+#define SEED_LOSES             INT64_C(-1)
+
+enum seed_state {
+    SEED_PENDING,
+    SEED_FAILED, /* it is unreachable, or has no slot map */
+    SEED_OWN,    /* it leads to the cluster in use */
+    SEED_OTHER,  /* it leads to another cluster, or none is in use */
+};
+
+struct seed_vote {
+    enum seed_state state;
+    struct node_ids ids; /* of its slot map, with SEED_OTHER */
+    bool has_failed;     /* at any time */
+    bool is_foreign;     /* the cluster in use has responded while this seed led to another */
+};
+
+enum own_cluster {
+    OWN_CLUSTER_NONE,     /* the process has not chosen a cluster yet */
+    OWN_CLUSTER_SILENT,   /* none of its servers responds */
+    OWN_CLUSTER_PARTIAL,  /* some slots have no connected primary */
+    OWN_CLUSTER_COMPLETE, /* all have one */
+};
+
+/*
+ * Returns how long the cluster of `seed`, one of `seeds`, must keep winning the vote before the process uses it, or
+ * SEED_LOSES.
+ */
+int64_t seed_vote_wait_ms(const struct seed_vote *seed, const struct seed_vote *seeds, size_t n,
+                          enum own_cluster own);

@@ -1,0 +1,130 @@
+/* When a process follows its seeds to a Redis Cluster. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <ctype.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "store/redis/topology/seed_vote.h"
+
+#define SEEDS_MAX 5
+
+/*
+ * Each character is a seed, and the result is for the first one:
+ *
+ *   ?  pending            a, b, c  leads to that cluster
+ *   -  failed             A, B, C  the same, and was seen beside the cluster in use
+ *   =  the cluster in use r        leads to cluster a after a failure
+ *                         _        has a slot map without IDs
+ */
+struct vote_row {
+    const char *seeds;
+    int64_t wait_ms;
+};
+
+static enum seed_state state_of(char seed)
+{
+    return seed == '?' ? SEED_PENDING : seed == '-' ? SEED_FAILED : seed == '=' ? SEED_OWN : SEED_OTHER;
+}
+
+static void check_rows(enum own_cluster own, const struct vote_row *rows, size_t n_rows)
+{
+    for (const struct vote_row *row = rows; row < rows + n_rows; row++) {
+        struct seed_vote seeds[SEEDS_MAX];
+        uint64_t ids[SEEDS_MAX];
+        size_t n = strlen(row->seeds);
+        for (size_t i = 0; i < n; i++) {
+            char seed = row->seeds[i];
+            /* A seed that has no vote keeps the IDs of its last one. */
+            ids[i] = seed == 'r' || isalpha(seed) == 0 ? 'a' : (uint64_t)tolower(seed);
+            seeds[i] = (struct seed_vote){.state = state_of(seed),
+                                          .ids = {&ids[i], seed != '_'},
+                                          .has_failed = seed == 'r' || seed == '-',
+                                          .is_foreign = isupper(seed) != 0};
+        }
+        int64_t wait_ms = seed_vote_wait_ms(&seeds[0], seeds, n, own);
+        if (wait_ms != row->wait_ms) {
+            fail_msg("seeds %s: got %d, expected %d", row->seeds, (int)wait_ms, (int)row->wait_ms);
+        }
+    }
+}
+
+static void a_new_process_follows_the_majority_of_the_responding_seeds(void **state)
+{
+    static const struct vote_row rows[] = {
+        {"a", 0},
+        {"r", 0},
+        {"aa?", 0},
+        {"ra-", 0},
+        {"aab", 0},
+        {"__?", 0},
+        {"a-", 0},
+        {"a--", 0},
+        {"aab--", 0},
+        {"a?", SEED_PENDING_WAIT_MS},
+        {"a?-", SEED_PENDING_WAIT_MS},
+        {"aa??", SEED_PENDING_WAIT_MS},
+        {"r--", SEED_RECONNECT_WAIT_MS},
+        {"r?", SEED_RECONNECT_WAIT_MS},
+        {"ab", SEED_LOSES},
+        {"ab?", SEED_LOSES},
+        {"ab-", SEED_LOSES},
+        {"abb", SEED_LOSES},
+        {"aabc", SEED_LOSES},
+        {"?aa", SEED_LOSES},
+        {"-aa", SEED_LOSES},
+    };
+    check_rows(OWN_CLUSTER_NONE, rows, ARRAY_LENGTH(rows));
+}
+
+static void a_silent_cluster_is_not_replaced_by_a_minority_that_ran_beside_it(void **state)
+{
+    static const struct vote_row rows[] = {
+        {"a", SEED_RECONNECT_WAIT_MS},
+        {"A", SEED_RECONNECT_WAIT_MS},
+        {"a--", SEED_RECONNECT_WAIT_MS},
+        {"AA-", SEED_RECONNECT_WAIT_MS},
+        {"aaB--", SEED_RECONNECT_WAIT_MS},
+        {"A-", SEED_LOSES},
+        {"A--", SEED_LOSES},
+        {"aA--", SEED_LOSES},
+        {"ab-", SEED_LOSES},
+    };
+    check_rows(OWN_CLUSTER_SILENT, rows, ARRAY_LENGTH(rows));
+}
+
+static void a_failing_cluster_is_replaced_only_by_a_majority_of_several_seeds(void **state)
+{
+    static const struct vote_row rows[] = {
+        {"AA", SEED_RECONNECT_WAIT_MS},
+        {"AA-", SEED_RECONNECT_WAIT_MS},
+        {"a", SEED_LOSES},
+        {"a-", SEED_LOSES},
+        {"a--", SEED_LOSES},
+        {"aa=", SEED_LOSES},
+        {"=aa", SEED_LOSES},
+    };
+    check_rows(OWN_CLUSTER_PARTIAL, rows, ARRAY_LENGTH(rows));
+}
+
+static void a_working_cluster_is_never_replaced(void **state)
+{
+    static const struct vote_row rows[] = {{"a", SEED_LOSES}, {"aaa", SEED_LOSES}};
+    check_rows(OWN_CLUSTER_COMPLETE, rows, ARRAY_LENGTH(rows));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_new_process_follows_the_majority_of_the_responding_seeds),
+        cmocka_unit_test(a_silent_cluster_is_not_replaced_by_a_minority_that_ran_beside_it),
+        cmocka_unit_test(a_failing_cluster_is_replaced_only_by_a_majority_of_several_seeds),
+        cmocka_unit_test(a_working_cluster_is_never_replaced),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
