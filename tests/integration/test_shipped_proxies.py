@@ -22,7 +22,7 @@ from harness.callers import Callers
 from harness.faulty_link import FaultyLink
 from harness.holders import Holder
 from harness.redis import Server
-from harness.shipped_proxy import SHIPPED, ShippedProxy, enable
+from harness.shipped_proxy import HAPROXY, SHIPPED, ShippedProxy, enable
 
 pb, pb_grpc = proto.load()
 TRAEFIK = pytest.param("traefik", marks=pytest.mark.thorough)
@@ -62,17 +62,21 @@ class Site:
         return agent
 
     def fake_agent(self, status, options=()):
-        """Knows only HTTP/1.1, although it offers HTTP/2 over TLS. `status()` gives each response's status."""
+        """Knows only HTTP/1.1, although it offers HTTP/2 over TLS. `status()` gives each response's status, or None to disconnect."""
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
 
             def do_GET(self):
                 agent.connections.add(self.client_address)
-                self.send_response(status())
+                self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                if (code := status()) is None:
+                    self.close_connection = True
+                    return
+                self.send_response(code)
                 self.send_header("Content-Length", "0")
                 self.end_headers()
 
-            do_PATCH = do_POST = do_GET
+            do_PATCH = do_POST = do_PUT = do_DELETE = do_GET
 
             def log_message(self, *_):
                 """A health check can arrive while Python exits, when a thread must not write to stderr."""
@@ -251,23 +255,49 @@ def test_haproxy_sends_the_verified_name_as_sni(site, options):
 
 
 def haproxy_version():
-    output = subprocess.check_output(["haproxy", "-v"], text=True, timeout=60)
+    output = subprocess.check_output([HAPROXY, "-v"], text=True, timeout=60)
     return tuple(map(int, re.search(r"version (\d+)\.(\d+)", output).groups()))
 
 
 @pytest.mark.parametrize("options", ["admin", "tls mtls admin"])
 def test_haproxy_retries_a_refused_connection_at_another_agent(site, options):
     """Both agents have the same admin port, so the stopped one passes its checks."""
-    if haproxy_version() >= (3, 3):
-        pytest.skip("HAProxy 3.3 and later do not retry a refused HTTP/2 connection")
     with socket.socket() as stopped:
         stopped.bind(("127.0.0.1", 0))
         agents = [types.SimpleNamespace(http_port=stopped.getsockname()[1]), site.agent(options.split())]
         site.start_proxy("haproxy", agents, options.split(), admin_port=site.fake_agent(lambda: 200).http_port)
         site.wait_for_status("/readyz", 200)
-        election = site.grpc()
-        assert [site.request("POST", PATH, {"candidate": "a", "term": 600000}).status_code for _ in range(4)] == 4 * [200]
-        assert all(election.Campaign(campaign("a"), **site.call_options).elected for _ in range(4))
+        assert [site.request("GET", PATH).status_code for _ in range(8)] == 8 * [404]
+        assert [site.request("PATCH", PATH, {"leader": "a", "term": 600000}).status_code for _ in range(8)] == 8 * [404]
+        if haproxy_version() < (3, 3):  # Later versions cannot tell whether an agent has received the request.
+            election = site.grpc()
+            assert [site.request("POST", PATH, {"candidate": "a", "term": 600000}).status_code for _ in range(4)] == 4 * [200]
+            assert all(election.Campaign(campaign("a"), **site.call_options).elected for _ in range(4))
+
+
+@contextlib.contextmanager
+def vanished_host():
+    """The kernel drops attempts to connect while a listener's queue is full."""
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as listener, socket.create_connection(listener.getsockname()):
+        yield types.SimpleNamespace(http_port=listener.getsockname()[1])
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("options", ["admin", "tls mtls admin"])
+def test_haproxy_skips_a_host_that_has_vanished(site, options):
+    with vanished_host() as host:
+        site.start_proxy("haproxy", [site.agent(options.split()), host], options.split(), admin_port=site.fake_agent(lambda: 200).http_port)
+        for method, body in ("GET", None), ("PATCH", {"leader": "a", "term": 600000}):
+            assert [site.request(method, PATH, body).status_code for _ in range(2)] == 2 * [404]
+
+
+def test_haproxy_uses_the_agents_in_turn(site, agents):
+    """Each agent has its own store, and only one has a leader."""
+    pair = [agents(name).start() for name in "ab"]
+    assert pair[0].json("POST", PATH, {"candidate": "a", "term": 600000})[1]["elected"]
+    site.start_proxy("haproxy", pair, ["admin"], admin_port=site.fake_agent(lambda: 200).http_port)
+    statuses = [response.status for response in site.on_one_connection(20 * ["GET"])]
+    assert statuses in (10 * [200, 404], 10 * [404, 200])
 
 
 @pytest.mark.parametrize("earlier_requests", [0, 4], ids=["new connection", "reused connection"])
@@ -299,6 +329,55 @@ def test_haproxy_does_not_repeat_a_handover_that_an_agent_has_received(site, age
 def test_traefik_does_not_multiplex_http_requests(site, options):
     site.start_proxy("traefik", [site.fake_agent(lambda: 200, options.split())], options.split())
     site.wait_for_status(PATH, 200)
+
+
+@pytest.mark.parametrize("options", ["", "tls", "tls mtls", "prefix", "tls mtls prefix"])
+def test_nginx_repeats_only_idempotent_requests(site, options):
+    statuses = []
+    site.start_proxy("nginx", [site.fake_agent(lambda: statuses.pop() if statuses else 200, options.split()) for _ in range(2)], options.split())
+    checkpoint = "/elections/default/job/checkpoint"
+    rows = [("PUT", PATH, 502), ("PUT", "/election/job", 502), ("DELETE", PATH, 502), ("DELETE", checkpoint, 502), ("PUT", checkpoint, 200), ("GET", PATH, 200)]
+    for prefix in {"", "/elections-ui" if "prefix" in options else ""}:
+        for method, path, status in rows:
+            assert site.request(method, prefix + path, {}).ok  # leaves an idle connection
+            statuses.append(None)
+            assert site.request(method, prefix + path, {}).status_code == status, (method, prefix + path)
+
+
+@pytest.mark.parametrize("options", ["", "tls mtls"])
+def test_nginx_does_not_repeat_a_grpc_handover(site, options):
+    """Each agent has its own store, so a repeated handover would appear at the other one."""
+    pair = [site.agent(options.split(), name) for name in "ab"]
+    site.start_proxy("nginx", pair, options.split())
+    election = site.grpc()
+    wait_for(lambda: election.Campaign(campaign("a"), **site.call_options).elected and all(
+        site.request("PATCH", PATH, {"leader": "a", "term": 600000}).ok for _ in range(30)), "a leader at both agents")
+    drain = election.Handover.future(pb.HandoverRequest(election=NAME, leader="b", term=600000, drain=600000), **site.call_options)
+
+    def is_draining(agent):
+        url = site.proxy.url.replace(str(site.proxy.http_port), str(agent.http_port)) + PATH
+        return requests.patch(url, json={"leader": "a", "term": 600000}, headers=site.callers.header("service"), verify=str(site.pki / "ca.crt"),
+                              cert=site.identity("client"), timeout=TIMEOUT_S).status_code == 409
+
+    wait_for(lambda: any(map(is_draining, pair)), "the drain")
+    other, receiver = sorted(pair, key=is_draining)
+    receiver.kill()
+    assert drain.exception().code() == grpc.StatusCode.UNAVAILABLE and not is_draining(other)
+
+
+@pytest.mark.parametrize("options", ["", "tls mtls prefix"])
+def test_nginx_sends_a_handover_and_a_resignation_to_the_only_agent_that_is_up(site, options):
+    with socket.socket() as stopped:
+        stopped.bind(("127.0.0.1", 0))
+        agent = site.agent(options.split())
+        site.start_proxy("nginx", [agent, *4 * [types.SimpleNamespace(http_port=stopped.getsockname()[1])]], options.split())
+        path = ("/elections-ui" if "prefix" in options else "") + PATH
+        for _ in range(20):
+            assert site.request("POST", path, {"candidate": "a", "term": 600000}).json()["elected"]
+            assert site.request("PUT", path, {"leader": "b", "term": 600000, "from": "a"}).ok
+            assert site.request("DELETE", path + "?leader=b").ok
+        agent.kill()
+        assert site.request("DELETE", path + "?leader=b").status_code == 502
 
 
 def test_nginx_keeps_its_connection_during_a_store_outage(site):
@@ -351,12 +430,12 @@ def test_nginx_asks_another_proxy_to_reconnect_only_if_the_agent_is_unavailable(
 
 @pytest.mark.thorough
 def test_nginx_skips_a_host_that_has_vanished(site):
-    """The kernel drops attempts to connect while a listener's queue is full."""
-    with socket.create_server(("127.0.0.1", 0), backlog=0) as listener, socket.create_connection(listener.getsockname()):
-        site.start_proxy("nginx", [site.agent(), types.SimpleNamespace(http_port=listener.getsockname()[1])])
+    with vanished_host() as host:
+        site.start_proxy("nginx", [site.agent(), host])
         election = site.grpc()
         for _ in range(8):
             assert site.request("GET", "/livez").ok and election.Campaign(campaign("a"), **site.call_options).elected
+            assert site.request("DELETE", PATH, {"leader": "a"}).ok
 
 
 def test_nginx_uses_a_restarted_agent_immediately(site, clock):

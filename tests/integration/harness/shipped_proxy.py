@@ -13,6 +13,7 @@ from harness.ports import free_port, is_listening
 from harness.program import NotYet, Program
 
 SHIPPED = pathlib.Path(__file__).resolve().parents[3] / "deploy/proxies"
+HAPROXY = os.environ.get("EA_TEST_HAPROXY", "haproxy")
 KINDS = ("nginx", "haproxy", "traefik")
 FIRST_AGENT = re.compile(r"10\.0\.0\.1:8080")
 OTHER_AGENT = re.compile(r"10\.0\.0\.[23]:8080")
@@ -97,7 +98,7 @@ class ShippedProxy(Program):
             settings = f"daemon off; pid nginx.pid; master_process {'on' if self.as_service else 'off'};"
             return "nginx", "-p", self.directory, "-c", "nginx.conf", "-e", "stderr", "-g", settings
         if self.name == "haproxy":
-            return "haproxy", *(["-W"] if self.as_service else []), "-db", "-f", self.directory / "haproxy.cfg"
+            return HAPROXY, *(["-W"] if self.as_service else []), "-db", "-f", self.directory / "haproxy.cfg"
         return servers.program("traefik", "traefik"), f"--configFile={self.directory}/traefik.yaml"
 
     def spawn(self):
