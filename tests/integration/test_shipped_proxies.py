@@ -10,6 +10,7 @@ import socket
 import ssl
 import subprocess
 import threading
+import time
 import types
 
 import grpc
@@ -262,13 +263,17 @@ def haproxy_version():
 @pytest.mark.parametrize("options", ["admin", "tls mtls admin"])
 def test_haproxy_retries_a_refused_connection_at_another_agent(site, options):
     """Both agents have the same admin port, so the stopped one passes its checks."""
+    def late_body():
+        time.sleep(0.05)  # Many clients send the header first.
+        yield json.dumps({"leader": "a", "term": 600000}).encode()
+
     with socket.socket() as stopped:
         stopped.bind(("127.0.0.1", 0))
         agents = [types.SimpleNamespace(http_port=stopped.getsockname()[1]), site.agent(options.split())]
         site.start_proxy("haproxy", agents, options.split(), admin_port=site.fake_agent(lambda: 200).http_port)
         site.wait_for_status("/readyz", 200)
         assert [site.request("GET", PATH).status_code for _ in range(8)] == 8 * [404]
-        assert [site.request("PATCH", PATH, {"leader": "a", "term": 600000}).status_code for _ in range(8)] == 8 * [404]
+        assert [site.request("PATCH", PATH, data=late_body()).status_code for _ in range(4)] == 4 * [404]
         if haproxy_version() < (3, 3):  # Later versions cannot tell whether an agent has received the request.
             election = site.grpc()
             assert [site.request("POST", PATH, {"candidate": "a", "term": 600000}).status_code for _ in range(4)] == 4 * [200]
