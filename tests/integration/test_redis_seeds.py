@@ -5,12 +5,13 @@ import types
 import pytest
 
 from harness.electctl import NO
+from harness.election import Node
 from harness.ports import free_port
 from harness.redis_setup import PATIENT, make_cluster, managed, servers  # noqa: F401
 from harness.replicated import Endpoint
 from harness.rest_calls import campaign, says
 from test_redis_addresses import TERM, keeps_renewing, lead
-from test_redis_cluster import on_clusters
+from test_redis_cluster import on_clusters, urls_of
 from test_redis_cluster_faults import elections_on, electctl
 
 OTHER_CLUSTER, TIE = "belongs to another Redis Cluster", "different Redis Clusters"
@@ -62,8 +63,17 @@ def test_a_new_process_follows_the_majority_of_its_seeds(agents, servers, manage
         seed.flowing.set()
     clock.wait_for(agent.ready, "the agent")
     assert clock.call(campaign, agent, "job", "b", TERM)[1]["leader"] == "a"
-    assert clock.call(electctl, "run", seeds, "--wait", "0", "job", "--", "true")[0] != 0
-    assert stranger.call("KEYS", "*job*") == [] and layouts_on(stranger) == []
+    code, output = clock.call(electctl, "run", seeds, "--wait", "0", "job", "--", "true")
+    assert code == NO, output
+    assert stranger.call("KEYS", "*") == []
+
+
+def test_libelection_follows_the_majority_of_its_seeds(servers, clock, request):  # noqa: F811
+    nodes, (stranger,) = make_cluster(servers, 2), make_cluster(servers, 1)
+    candidate = Node(urls_of([[stranger, *nodes]])[0], "a", mode=2, layout=1, ttl=TERM)
+    request.addfinalizer(candidate.end)
+    candidate.advance_to("start")
+    assert any(node.call("KEYS", "*/lease/*") for node in nodes) and stranger.call("KEYS", "*") == []
 
 
 def test_a_new_process_does_not_read_the_layout_from_a_redirect_to_another_cluster(agents, servers, clock):  # noqa: F811
@@ -79,7 +89,7 @@ def test_a_new_process_does_not_read_the_layout_from_a_redirect_to_another_clust
     stranger.start()
     clock.wait_for(lambda: "cluster_state:ok" in stranger.call("CLUSTER", "INFO"), "the other cluster")
     code, output = clock.call(electctl, "run", nodes[1:2], "--wait", "0", election, "--", "echo", "second leader")
-    assert code != 0 and "second leader" not in output and layouts_on(stranger) == [], output
+    assert (code, layouts_on(stranger)) == (NO, []), output
 
 
 def test_a_new_process_waits_while_its_seeds_disagree(agents, servers, managed, clock):  # noqa: F811
@@ -115,6 +125,16 @@ def test_a_new_process_reports_why_no_seed_has_a_slot_map(agents, servers, clock
         node.call("ACL", "SETUSER", "default", "+@all")
     make_cluster(lambda *_: nodes, 2)
     clock.wait_for(agent.ready, "the agent")
+
+
+@pytest.mark.parametrize("fault", ["tie", "no slots"])
+def test_a_new_quorum_starts_without_a_cluster_that_has_no_vote(agents, servers, clock, fault):  # noqa: F811
+    first, second = make_cluster(servers, 1), make_cluster(servers, 1)
+    third = make_cluster(servers, 1) + make_cluster(servers, 1) if fault == "tie" else servers(2, "--cluster-enabled", "yes")
+    agent = agents(**on_clusters([first, second, third], **PATIENT)).spawn()
+    clock.wait_for(lambda: layouts_on(first[0]) and layouts_on(second[0]), "the layout")
+    clock.advance(5)
+    assert agent.running() and all(node.call("KEYS", "*") == [] for node in third)
 
 
 # --- a running process ---
@@ -162,6 +182,7 @@ def test_an_outage_does_not_lead_to_a_cluster_that_ran_beside_the_own(agents, se
     assert campaign(agent, "job", "a", TERM)[1]["elected"]
     seed.lead_to(stranger)
     clock.advance(5)
+    assert agent.output.count("seed leads to another Redis Cluster") == 1
     node.kill()
     elects_nobody(clock, agent, "job")
     assert stranger.call("KEYS", "*") == []

@@ -446,11 +446,11 @@ static bool may_respond(const struct probed_server *server)
     return responds || conn_is_first_attempt(&server->conn);
 }
 
-/* Returns true once every reachable server has been scanned. */
+/* Returns true once every reachable server has been scanned. A cluster whose vote is open counts as unreachable. */
 static bool is_scan_complete(const struct redis_layout_probe *probe)
 {
     for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
-        if (!server->scanned && (may_respond(server) || !probe->timed_out)) {
+        if (!server->scanned && ((may_respond(server) && !awaits_vote(server)) || !probe->timed_out)) {
             return false;
         }
     }

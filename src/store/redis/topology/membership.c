@@ -88,6 +88,17 @@ static void note_failure(struct seed_vote *vote)
 
 /* --- Reports --- */
 
+/* All workers see the same seeds, so only the first one logs. */
+static void warn_of_seed(const struct cluster_membership *membership, size_t seed, const char *message)
+{
+    const struct membership_options *options = &membership->options;
+    if (options->worker->index == 0) {
+        log_warning(
+            "redis", message,
+            LOG_TEXT("seed", options->worker->store->deployment.urls[options->node].servers[seed].text));
+    }
+}
+
 static void report_down(const struct cluster_peer *peer, const char *reason)
 {
     const struct membership_options *options = &peer->membership->options;
@@ -147,9 +158,9 @@ static void schedule_recheck(struct cluster_membership *membership)
 static void choose_cluster(struct cluster_peer *winner)
 {
     struct cluster_membership *membership = winner->membership;
-    if (membership->is_chosen && membership->options.worker->index == 0) {
-        log_warning("redis", "the seeds lead to a new Redis Cluster; using it instead of the previous one",
-                    LOG_TEXT("seed", winner->conn->options.address->text));
+    if (membership->is_chosen) {
+        warn_of_seed(membership, (size_t)(winner->vote - membership->votes),
+                     "the seeds lead to a new Redis Cluster; using it instead of the previous one");
     }
     membership->is_chosen = true;
     node_ids_copy(&membership->ids, &winner->vote->ids);
@@ -176,7 +187,13 @@ static void note_member(struct cluster_peer *peer)
         peer->vote->is_foreign = false;
     }
     for (size_t i = 0; i < membership->n_seeds; i++) {
-        membership->votes[i].is_foreign |= membership->votes[i].state == SEED_OTHER;
+        struct seed_vote *vote = &membership->votes[i];
+        if (vote->state == SEED_OTHER && !vote->is_foreign) {
+            vote->is_foreign = true;
+            warn_of_seed(
+                membership, i,
+                "seed leads to another Redis Cluster; a new process could elect a second leader there");
+        }
     }
     (void)update_vote(membership, NULL);
 }
@@ -276,6 +293,11 @@ static void on_recheck_timer(struct loop *loop, struct loop_timer *timer)
 const struct node_ids *membership_ids(const struct cluster_membership *membership)
 {
     return membership->is_chosen ? &membership->ids : NULL;
+}
+
+bool membership_is_foreign(const struct cluster_membership *membership, size_t seed)
+{
+    return seed != MEMBERSHIP_NO_SEED && membership->votes[seed].is_foreign;
 }
 
 /* --- Connections --- */

@@ -38,6 +38,9 @@ void membership_free(struct cluster_membership *membership);
 /* Returns NULL until a cluster is chosen. After membership_close(), any thread may call this. */
 const struct node_ids *membership_ids(const struct cluster_membership *membership);
 
+/* Returns true if the seed has led to another cluster since it last led to the chosen one. */
+bool membership_is_foreign(const struct cluster_membership *membership, size_t seed);
+
 /*
  * Call these from a connection's callbacks. `seed` is the index of its address in the URL, or MEMBERSHIP_NO_SEED.
  * Once a cluster is chosen, a connection to another one closes before the reply to any later command.
