@@ -14,6 +14,7 @@ from test_redis_addresses import TERM, keeps_renewing, lead
 from test_redis_cluster import on_clusters, urls_of
 from test_redis_cluster_faults import elections_on, electctl
 
+NOT_ELECTED = 73
 OTHER_CLUSTER, TIE = "belongs to another Redis Cluster", "different Redis Clusters"
 
 
@@ -64,7 +65,7 @@ def test_a_new_process_follows_the_majority_of_its_seeds(agents, servers, manage
     clock.wait_for(agent.ready, "the agent")
     assert clock.call(campaign, agent, "job", "b", TERM)[1]["leader"] == "a"
     code, output = clock.call(electctl, "run", seeds, "--wait", "0", "job", "--", "true")
-    assert code == NO, output
+    assert code == NOT_ELECTED, output
     assert stranger.call("KEYS", "*") == []
 
 
@@ -89,7 +90,7 @@ def test_a_new_process_does_not_read_the_layout_from_a_redirect_to_another_clust
     stranger.start()
     clock.wait_for(lambda: "cluster_state:ok" in stranger.call("CLUSTER", "INFO"), "the other cluster")
     code, output = clock.call(electctl, "run", nodes[1:2], "--wait", "0", election, "--", "echo", "second leader")
-    assert (code, layouts_on(stranger)) == (NO, []), output
+    assert (code, layouts_on(stranger)) == (NOT_ELECTED, []), output
 
 
 def test_a_new_process_waits_while_its_seeds_disagree(agents, servers, managed, clock):  # noqa: F811

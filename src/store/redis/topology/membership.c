@@ -220,7 +220,7 @@ static void note_other_cluster(struct cluster_peer *peer, const struct node_ids 
         peer->vote->state = SEED_OTHER;
         node_ids_copy(&peer->vote->ids, ids);
     }
-    if (update_vote(membership, peer->vote)) {
+    if (update_vote(membership, peer->vote) && peer->vote != NULL) {
         choose_cluster(peer);
     } else if (membership->is_chosen) {
         reject(peer);

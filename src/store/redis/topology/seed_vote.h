@@ -20,10 +20,10 @@ enum seed_state {
 };
 
 struct seed_vote {
-    enum seed_state state;
     struct node_ids ids; /* of its slot map, with SEED_OTHER */
-    bool has_failed;     /* at any time */
-    bool is_foreign;     /* the cluster in use has responded while this seed led to another */
+    enum seed_state state;
+    bool has_failed; /* at any time */
+    bool is_foreign; /* the cluster in use has responded while this seed led to another */
 };
 
 enum own_cluster {
