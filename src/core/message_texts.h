@@ -23,6 +23,10 @@
 /* The error for an invalid field starts with the field's name and this separator. */
 #define FIELD_SEPARATOR ": "
 
+/* For a number that is out of range, these two precede the bounds. A space follows the upper bound of a duration. */
+#define RANGE_MIN_TEXT "must be between "
+#define RANGE_MAX_TEXT " and "
+
 static inline bool message_rejects_field(struct str message, struct str field)
 {
     return str_starts(message, field) &&

@@ -53,8 +53,8 @@ static enum err check_bounds(const char *field, int64_t v, int64_t min, int64_t 
     if (v < min || v > max) {
         const char *missing = v == 0 ? " or missing" : ""; /* protobuf decodes a missing number as 0 */
         return error_set(error, EA_INVALID,
-                         "%s" FIELD_SEPARATOR "must be between %" PRId64 " and %" PRId64 "%s, got %" PRId64
-                         "%s",
+                         "%s" FIELD_SEPARATOR RANGE_MIN_TEXT "%" PRId64 RANGE_MAX_TEXT "%" PRId64
+                         "%s, got %" PRId64 "%s",
                          field, min, max, unit, v, missing);
     }
     return EA_OK;

@@ -6,7 +6,7 @@
 #define RETRY_MS    200
 #define RETRIES_MAX 50
 
-struct group_listing {
+struct lease_listing {
     struct ctl_session *session;
     struct str group;
     struct str prefix; /* With this prefix, the caller needs permission only for the group. */
@@ -15,7 +15,7 @@ struct group_listing {
 
 static void read_page(void *user, const struct election_request *request, size_t n_read)
 {
-    const struct group_listing *listing = user;
+    const struct lease_listing *listing = user;
     struct ctl_session *session = listing->session;
     session_read_page(session, request, listing->prefix);
     /* A listing of many groups can reach a rate limit. */
@@ -35,7 +35,7 @@ static void read_page(void *user, const struct election_request *request, size_t
 enum outcome shard_leases_list(struct ctl_session *session, struct str group, json_t *leaders,
                                struct arena *arena)
 {
-    struct group_listing listing = {.session = session,
+    struct lease_listing listing = {.session = session,
                                     .group = group,
                                     .prefix = arena_format(arena, "%.*s.", STR_ARG(group)),
                                     .arena = arena};

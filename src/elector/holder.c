@@ -5,18 +5,16 @@
 
 /* The interval after the Lease was deleted, when no watch event announces that the pod is gone. */
 #define POLL_DELETED_US INT64_C(1000000)
-/* If a pod is still terminating this long after its grace period ended, its node is assumed to be down. */
-#define NODE_LOST_US INT64_C(30000000)
 /*
  * How long to wait for Kubernetes to garbage-collect the Lease of a deleted pod. Garbage collection normally
  * takes under a second.
  */
 #define GONE_US INT64_C(30000000)
 /* How long to wait for a pod that cannot be read after its Lease was deleted. Assumes the default grace period. */
-#define UNREADABLE_US (INT64_C(30000000) + NODE_LOST_US)
+#define UNREADABLE_US (INT64_C(30000000) + HOLDER_NODE_LOST_US)
 
 /* A partitioned owner must stop leading before a follower takes over. */
-static_assert(HOLDER_VERIFIED_US < NODE_LOST_US, "the owner outlasts the wait for a lost node");
+static_assert(HOLDER_VERIFIED_US < HOLDER_NODE_LOST_US, "the owner outlasts the wait for a lost node");
 static_assert(HOLDER_VERIFIED_US < GONE_US, "the owner outlasts the wait for a deleted pod");
 static_assert(HOLDER_VERIFIED_US < HOLDER_STALLED_US, "the owner outlasts the wait for a stalled pod");
 
@@ -52,7 +50,7 @@ void holder_observe(struct holder *holder, const struct holder_pod *pod, const c
             pod->stalled && mono_sub(now, stalled_since) >= HOLDER_STALLED_US ? now : MONO_NEVER;
         return;
     }
-    int64_t wait_us = !exists ? GONE_US : pod->terminated ? 0 : pod->grace_us + NODE_LOST_US;
+    int64_t wait_us = !exists ? GONE_US : pod->terminated ? 0 : pod->grace_us + HOLDER_NODE_LOST_US;
     holder->free_from = mono_min(holder->free_from, mono_add_us(now, wait_us));
 }
 

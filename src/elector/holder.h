@@ -32,6 +32,9 @@
 /* How long an owner leads without reaching the API server. It is less than each wait in the table. */
 #define HOLDER_VERIFIED_US INT64_C(28000000)
 
+/* If a pod is still terminating this long after its grace period ended, its node is assumed to be down. */
+#define HOLDER_NODE_LOST_US INT64_C(30000000)
+
 struct holder {
     bool was_polled; /* True once a read of the pod has completed, successfully or not. */
     bool lease_deleted;

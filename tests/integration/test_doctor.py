@@ -164,7 +164,7 @@ def test_leaders_are_not_listed_if_the_agent_would_have_to_copy_too_many(agents)
                     received += (data := connection.recv(65536))
                     assert data
 
-    elect("orders", 100_000)
+    elect("orders", 50_000)
     assert findings(Electctl(agent)) == (YES, {})
     elect("payments", 1)
     note = "too many leaders to list, so pauses and disputed leases were not checked\n"

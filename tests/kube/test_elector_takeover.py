@@ -88,14 +88,14 @@ def test_after_a_foreground_deletion_followers_wait_until_the_pod_is_gone(kube_s
 
 
 @pytest.fixture
-def terminating(kube_servers, electors):
+def terminating(request, kube_servers, electors):
     """The server and a leader whose pod has begun to terminate. The Role is that of nais/elector."""
     kube = kube_servers(kubelet_seconds=None, tokens={"t": "my-app"})
     kube.rbac.bind("my-app", [{**LEASES, "verbs": ["get", "list", "watch", "create"]}, PODS], "default")
     kube.put(pod("old", nodeName="node"))
     old = electors(kube, "old", token="t", with_pod=False)
     wait_for(old.leads, "the first leader")
-    kube.remove("Pod", "old", gracePeriodSeconds=600)
+    kube.remove("Pod", "old", gracePeriodSeconds=getattr(request, "param", 600))
     return kube, old
 
 
@@ -109,6 +109,17 @@ def test_a_sidecar_that_starts_during_a_foreground_deletion_waits_until_the_pod_
     assert not leading([old, new])
     kube.remove("Pod", "old", gracePeriodSeconds=0)
     clock.wait_for(new.leads, "the failover", 5)
+
+
+@pytest.mark.parametrize("terminating", [1], indirect=True)
+def test_an_operator_can_delete_the_lease_of_a_pod_that_outlasts_its_grace_period(clock, terminating, electors):
+    kube, old = terminating
+    new = electors(kube, "new", token="t")
+    wait_for(lambda: new.leader == "old", "the new sidecar to follow")
+    clock.advance(50, step=2)
+    kube.remove("Lease", "the-election")
+    clock.wait_for(new.leads, "the failover", 60)
+    assert not old.leads()
 
 
 @pytest.mark.timed

@@ -21,7 +21,7 @@
 
 #define RETRY_MS        1000
 #define LIST_TIMEOUT_MS 3000
-#define LEADERS_MAX     100000
+#define LEADERS_MAX     50000
 
 struct doctor_options {
     int64_t wait_us;

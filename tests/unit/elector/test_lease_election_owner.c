@@ -508,7 +508,7 @@ static void a_new_lease_ends_the_wait_for_the_former_owner(void **state)
 static void find_own_pod_terminating(struct scene *s)
 {
     assert_int_equal(next(s), LEASE_ELECTION_GET_POD);
-    lease_election_observe_terminating(&s->election, s->now);
+    lease_election_observe_terminating(&s->election, 30 * SECOND, s->now);
     lease_election_complete_pod(&s->election, LEASE_ELECTION_DONE, "pod-1", s->now);
 }
 
@@ -563,7 +563,7 @@ static void the_pod_decides_whether_a_deleted_lease_is_created_again(void **stat
         }
         assert_int_equal(next(&s), LEASE_ELECTION_GET_POD);
         if (rows[i].is_terminating) {
-            lease_election_observe_terminating(&s.election, s.now);
+            lease_election_observe_terminating(&s.election, 30 * SECOND, s.now);
         }
         lease_election_complete_pod(&s.election,
                                     rows[i].uid != NULL ? LEASE_ELECTION_DONE : LEASE_ELECTION_MISSING,
@@ -602,9 +602,9 @@ static void a_stopped_owner_stays_until_1_s_after_it_learned_of_the_termination(
         scene_init(&s, LEASE_ELECTION_OWNER);
         win_as_owner(&s);
         if (rows[i].terminating_us >= 0) {
-            lease_election_observe_terminating(&s.election, s.now);
+            lease_election_observe_terminating(&s.election, 30 * SECOND, s.now);
             pass(&s, rows[i].terminating_us);
-            lease_election_observe_terminating(&s.election, s.now);
+            lease_election_observe_terminating(&s.election, 30 * SECOND, s.now);
         }
         lease_election_stop(&s.election, s.now);
         expect_leader(&s, "");

@@ -123,28 +123,26 @@ static void a_handover_warns_if_it_did_not_have_the_requested_effect(void **stat
     script_check(rows, ARRAY_LENGTH(rows));
 }
 
-#define A_LEADS(ms)  INFO "200 {'leader':'a.0123456789ab','token':'7','expires_in':" #ms "}"
-#define DRAINED(ms)  "PUT *'drain':" #ms "} -> 200 {'token':'9'}"
-#define TOO_LONG(ms) "PUT *'drain':" #ms "} -> 400 {'message':'drain: too long'}"
-#define UNDRAINED    "PUT *'term':30000} -> 200 {'token':'9'}"
+#define A_LEADS(ms) INFO "200 {'leader':'a.0123456789ab','token':'7','expires_in':" #ms "}"
+#define DRAINED(ms) "PUT *'drain':" #ms "} -> 200 {'token':'9'}"
+#define TOO_LONG(ms) \
+    "PUT *'drain':" #ms "} -> 400 {'message':'drain: must be between 0 and 8500 milliseconds'}"
+#define UNDRAINED "PUT *'term':30000} -> 200 {'token':'9'}"
 
 static void a_handover_drains_by_default_if_the_leader_may_be_working(void **state)
 {
     static const struct script_row rows[] = {
         {"elect handover e c 30s", {A_LEADS(600000), DRAINED(10000), STOPPED}, 0, "c leads now, token 9\n"},
         {"elect handover e c 3s", {A_LEADS(1000), DRAINED(10000), STOPPED}, 0, "c leads now, token 9\n"},
+        {"elect handover e c 3s", {A_LEADS(1000), TOO_LONG(10000), DRAINED(8500), STOPPED}, 0, "c leads*"},
         {"elect handover e c 3s",
-         {A_LEADS(1000), TOO_LONG(10000), TOO_LONG(9000), DRAINED(8000), STOPPED},
-         0,
-         "c leads*"},
-        {"elect handover e c 9500",
-         {A_LEADS(1000), TOO_LONG(10000), TOO_LONG(9500)},
+         {A_LEADS(1000), TOO_LONG(10000), TOO_LONG(8500)},
          2,
-         "electctl: drain: too long\n"},
+         "electctl: drain: must be*"},
         {"elect handover e c 3s --drain 10s",
          {A_LEADS(1000), TOO_LONG(10000)},
          2,
-         "electctl: drain: too long\n"},
+         "electctl: drain: must be*"},
         {"elect handover e c 30s --drain 0", {A_LEADS(1000), "PUT *'token':'7' -> 200 {}"}, 0, "c leads*"},
         {"elect handover e c 30s --drain 0", {B_LEADS(1000), UNDRAINED}, 0, "c leads*"},
         {"elect handover e c 30s", {A_LEADS(1000), DRAINED(10000), EVENT("expired", 7)}, 75, "*warning*"},
@@ -162,6 +160,7 @@ static void a_resignation_for_a_supplied_client_needs_the_token(void **state)
     static const struct script_row rows[] = {
         {RESIGN_A, {GET LEASE}, 2, "electctl: resignation rejected: *step-down, or add --token 7 *"},
         {RESIGN_A " -o json", {GET LEASE}, 2, "{'code':'INVALID',*--token 7 *"},
+        {RESIGN_A " --token 0", {GET LEASE}, 2, "electctl: resignation rejected: *"},
         {RESIGN_A " --token 7", {"DELETE *'token':'7' -> 200 {}"}, 0, "* has resigned\n"},
         {RESIGN_A, {GET UNAVAILABLE}, 3, "electctl: no quorum\n"},
         {RESIGN_A, {GET NOT_FOUND, "DELETE -> " NOT_FOUND}, 1, "electctl: not found\n"},
@@ -266,7 +265,7 @@ static void a_step_down_retries_a_rejected_term_with_that_of_the_leader(void **s
          0,
          "* has stepped down\n"},
         {"elect step-down e",
-         {BAD_TERM, INFO "200 {'term':5000}", TOO_LONG(10000), "PUT *'term':5000*'drain':9000} -> 200 {}",
+         {BAD_TERM, INFO "200 {'term':5000}", TOO_LONG(10000), "PUT *'term':5000*'drain':8500} -> 200 {}",
           STOPPED, "DELETE -> 200 {}"},
          0,
          "* has stepped down\n"},
