@@ -98,6 +98,15 @@ static void add_checkpoints_path(struct buf *path, const struct election_request
     buf_add_url_component(path, request->after);
 }
 
+static void add_tokens_path(struct buf *path, const struct election_request *request, int64_t waited_ms)
+{
+    buf_format(path, "/fencing-tokens?page_size=%" PRIu32 "&waited=%" PRId64 "&kind=", request->page_size,
+               waited_ms);
+    buf_add_url_component(path, request->kind);
+    buf_add_str(path, STR("&page_token="));
+    buf_add_url_component(path, request->after);
+}
+
 const char *agent_request_encode(const struct election_request *request,
                                  const struct agent_request_fields *fields, struct buf *path,
                                  struct buf *json)
@@ -107,6 +116,10 @@ const char *agent_request_encode(const struct election_request *request,
         if (request->is_complete) {
             buf_format(path, "&waited=%" PRId64, fields->waited_ms);
         }
+        return "GET";
+    }
+    if (request->op == OP_LIST_TOKENS) {
+        add_tokens_path(path, request, fields->waited_ms);
         return "GET";
     }
     const struct route *route = &routes[request->op];

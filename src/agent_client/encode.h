@@ -15,7 +15,7 @@
 /* Request fields that the agent handles itself instead of passing them to its store. Zero values are omitted. */
 struct agent_request_fields {
     int64_t wait_ms;   /* Campaign: how long the agent may wait for the lease before responding. */
-    int64_t waited_ms; /* How long a campaign has already been waiting, or an export has been running. */
+    int64_t waited_ms; /* How long a campaign has already been waiting, or a list has been running. */
     /*
      * Campaign: if a lease already exists under this candidate name, treat it as another process's lease and
      * do not renew it.
@@ -38,7 +38,7 @@ void agent_request_path(struct buf *path, const char *root, struct str kind, str
 
 /*
  * Appends the path and the JSON body, if any, and returns the HTTP method. OP_LIST and OP_KINDS are not
- * supported. For OP_LIST_CHECKPOINTS, `after` is the page token.
+ * supported. For the other lists, `after` is the page token.
  */
 const char *agent_request_encode(const struct election_request *request,
                                  const struct agent_request_fields *fields, struct buf *path,

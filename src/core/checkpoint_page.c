@@ -32,6 +32,8 @@ bool checkpoint_page_add(struct election_request *request, const struct election
         (struct election_leader){.kind = arena_str(request->arena, row->kind),
                                  .election = arena_str(request->arena, row->election),
                                  .leader = arena_str(request->arena, row->leader),
+                                 .token = row->token,
+                                 .previous_token = row->previous_token,
                                  .checkpoint = arena_str(request->arena, row->checkpoint),
                                  .options = row->options};
     return true;

@@ -1,6 +1,6 @@
 /*
- * Builds one page of OP_LIST_CHECKPOINTS in the request's arena. Rows are ordered by kind and then by
- * election. A store seeks to the name that checkpoint_page_begin() returns, and adds the rows after it in
+ * Builds one page of OP_LIST_CHECKPOINTS or OP_LIST_TOKENS in the request's arena. Rows are ordered by kind and
+ * then by election. A store seeks to the name that checkpoint_page_begin() returns, and adds the rows after it in
  * order.
  */
 #pragma once

@@ -267,6 +267,18 @@ static void list_event(struct election_request *request, struct election_event e
     request->info.events[request->info.n_events++] = event;
 }
 
+void election_history_describe_lease(const struct election_history *history, struct election_leader *row)
+{
+    for (size_t offset = history->first_event; offset < history->events.n;) {
+        const struct election_event event = read_event(history, &offset);
+        if (event.token == row->token) {
+            row->leader = event.leader;
+        } else if (event.token < row->token && event.token > row->previous_token) {
+            row->previous_token = event.token;
+        }
+    }
+}
+
 void election_history_list_events(const struct election_history *history, const struct election_event *newest,
                                   struct election_request *request)
 {

@@ -96,6 +96,12 @@ void election_history_add_event(struct election_history *history, const struct e
 struct str election_history_last_leader(const struct election_history *history);
 
 /*
+ * Sets row->leader to the holder of the lease with row->token, and row->previous_token to the token of the lease before
+ * it. Each stays unchanged if there is no event for that lease. Adding an event invalidates the string.
+ */
+void election_history_describe_lease(const struct election_history *history, struct election_leader *row);
+
+/*
  * Copies the events to request->info, oldest first. If `newest` is not NULL, it is appended to the copy. The
  * history itself does not change.
  */

@@ -43,6 +43,7 @@ struct metrics_worker;
     A(DELETE_CHECKPOINT, "delete_checkpoint") \
     A(LIST_CHECKPOINTS, "list_checkpoints")   \
     A(LIST_JOBS, "list_jobs")                 \
+    A(LIST_TOKENS, "list_fencing_tokens")     \
     A(ASSIGN, "assign")
 
 enum metrics_action {

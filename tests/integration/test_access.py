@@ -59,6 +59,7 @@ TABLE = {
     "Observe all kinds": Row("observer", NOTHING, stream=True, fields={"election": None, "kind": "*"}),  # the events are filtered
     "ListJobs": Row("observer", NOTHING),  # the list is filtered
     "ListCheckpoints": Row("observer", NOTHING),  # the list is filtered
+    "ListFencingTokens": Row("observer", NOTHING),  # the list is filtered
     "GetPods": Row("observer", NOTHING),
     "GetStatus": Row("observer", NOTHING, rate=None, spare=True),
     "SetStatus": Row("admin", EVERYTHING, rate=None, spare=True, fields={"state": "active"}),

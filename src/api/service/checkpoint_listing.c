@@ -56,7 +56,7 @@ static bool add_rows(struct checkpoint_listing *listing, const struct election_l
         if (!authorize_view(call, row->kind, row->election)) {
             continue;
         }
-        void *entry = checkpoint_page_row_has_data(row) ? listing->query.new_entry(call, row) : NULL;
+        void *entry = listing->query.new_entry(call, row);
         if (entry != NULL && page->n == listing->page_size) {
             is_full = true;
             break;
@@ -147,7 +147,7 @@ void checkpoint_listing_start(struct api_call *call, const struct listing_query 
     listing->page.next_token = STR("");
     arena_init(&listing->scratch, NULL, 0);
     listing->request =
-        (struct election_request){.op = OP_LIST_CHECKPOINTS,
+        (struct election_request){.op = query->op,
                                   .kind = query->kind,
                                   .prefix = query->prefix,
                                   .is_complete = query->is_complete,
@@ -165,6 +165,9 @@ void checkpoint_listing_start(struct api_call *call, const struct listing_query 
 
 static void *new_checkpoint(const struct api_call *call, const struct election_leader *row)
 {
+    if (!checkpoint_page_row_has_data(row)) {
+        return NULL;
+    }
     PB(ListedCheckpoint) *out = arena_alloc(call->arena, sizeof *out);
     *out = (PB(ListedCheckpoint))GRPC__ELECTION_AGENT__V1__LISTED_CHECKPOINT__INIT;
     out->kind = call_text(call, row->kind);
@@ -193,7 +196,7 @@ static void respond(struct api_call *call, const struct listing_page *page)
 void checkpoint_listing_get(struct api_call *call)
 {
     const PB(ListCheckpointsRequest) *in = (const void *)call->request;
-    checkpoint_listing_start(call, &(struct listing_query){.page_size = in->page_size,
+    checkpoint_listing_start(call, &(struct listing_query){.op = OP_LIST_CHECKPOINTS, .page_size = in->page_size,
                                                            .page_token = str_of(in->page_token),
                                                            .kind = str_of(in->kind),
                                                            .prefix = str_of(in->prefix),

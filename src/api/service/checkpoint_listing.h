@@ -1,7 +1,7 @@
 /*
- * Reads checkpoints from the store until a response page is full or has taken too long, for ListCheckpoints and
- * ListJobs. It skips elections that the caller has no permission to observe. All memory is in the call's arena, and
- * the call's worker runs it.
+ * Reads rows from the store until a response page is full or has taken too long, for ListCheckpoints, ListJobs and
+ * ListFencingTokens. It skips elections that the caller has no permission to observe. All memory is in the call's
+ * arena, and the call's worker runs it.
  */
 #pragma once
 
@@ -15,6 +15,7 @@ struct listing_page {
 
 /* The request's fields, which are not validated yet, and the functions that build its response. */
 struct listing_query {
+    enum election_op op; /* OP_LIST_CHECKPOINTS or OP_LIST_TOKENS */
     int32_t page_size;
     struct str page_token;
     struct str kind;

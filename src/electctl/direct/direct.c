@@ -264,6 +264,7 @@ static enum err check_request(const struct election_request *request, struct err
     case OP_LIST:
         return name_check_kind(request->kind, error);
     case OP_LIST_CHECKPOINTS:
+    case OP_LIST_TOKENS:
         return request->kind.n > 0 ? name_check_kind(request->kind, error) : EA_OK;
     case OP_DELETE_CHECKPOINT:
         return request->candidate.n > 0 || request->token != 0

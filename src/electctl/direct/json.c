@@ -115,6 +115,20 @@ static json_t *new_jobs(const struct election_request *request, struct wall now)
     return new_checkpoint_page(request, "jobs", jobs);
 }
 
+static json_t *new_tokens(const struct election_request *request)
+{
+    json_t *elections = json_array();
+    for (size_t i = 0; i < request->list.n; i++) {
+        const struct election_leader *row = &request->list.leaders[i];
+        json_t *out = new_leader(row->leader, row->token);
+        set_text(out, "kind", row->kind);
+        set_text(out, "election", row->election);
+        (void)json_object_set_new(out, "previous_token", json_sprintf("%" PRIu64, row->previous_token));
+        (void)json_array_append_new(elections, out);
+    }
+    return new_checkpoint_page(request, "elections", elections);
+}
+
 static json_t *new_leaders(const struct election_list *list)
 {
     json_t *leaders = json_array();
@@ -142,6 +156,9 @@ json_t *direct_json_result(const struct election_request *request, struct mono n
     const struct election_lease *lease = &request->lease;
     if (request->op == OP_LIST_CHECKPOINTS) {
         return request->is_complete ? new_checkpoints(request) : new_jobs(request, wall);
+    }
+    if (request->op == OP_LIST_TOKENS) {
+        return new_tokens(request);
     }
     if (request->op == OP_DELETE_CHECKPOINT) {
         return json_pack("{s:o}", "value", output_json_string(request->info.checkpoint));

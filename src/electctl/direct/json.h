@@ -5,7 +5,10 @@
 
 #include "core/request.h"
 
-/* OP_LIST and OP_KINDS give a page of ListLeaders, and OP_LIST_CHECKPOINTS gives a page of ListCheckpoints with `is_complete`, or else of ListJobs. */
+/*
+ * OP_LIST and OP_KINDS give a page of ListLeaders, and OP_LIST_TOKENS one of ListFencingTokens. OP_LIST_CHECKPOINTS gives
+ * a page of ListCheckpoints with `is_complete`, or else of ListJobs.
+ */
 json_t *direct_json_result(const struct election_request *request, struct mono now, struct wall wall);
 
 /* `action` replaces event->action, because a snapshot has further actions, such as "leads". */

@@ -137,6 +137,7 @@ static void close_store(struct store *store)
 const struct store_ops store_kubernetes_ops = {
     .name = "kubernetes",
     .sharing = STORE_SHARED,
+    .lists_tokens = true,
     .settings = kubernetes_settings,
     .open = open_store,
     .check = check_options,

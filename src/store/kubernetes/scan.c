@@ -1,6 +1,7 @@
 /*
- * Lists all Leases for an export (R18), because nothing shows whether the watch is up to date. The list only tells
- * the engine which Leases to read. Restarting the watch instead would fail other lists, and drop messages.
+ * Lists all Leases for an export or a list of tokens (R18), because nothing shows whether the watch is up to date. The
+ * list only tells the engine which Leases to read. Restarting the watch instead would fail other lists, and drop
+ * messages.
  */
 #include "core/checkpoint_page.h"
 #include "store/kubernetes/internal.h"
@@ -68,7 +69,7 @@ const char *lease_scan_poll(struct cas_store *cas)
     }
     return store->scan.error.code != EA_OK ? store->scan.error.text
                                            : "still " CHECKPOINT_SCAN_TEXT
-                                             " the Leases for checkpoints; retry in a few seconds";
+                                             " the Leases; retry in a few seconds";
 }
 
 void lease_scan_cancel(struct kubernetes *store)

@@ -1,7 +1,7 @@
 /*
- * Serves OP_LIST and OP_LIST_CHECKPOINTS from the cache. Every Assign call lists its group, on the thread that
- * also renews all leases, so a page must cost only as much as its own rows. Each list therefore has an ordered
- * index of the entries that it can return. Vacant records, which are kept for days, are not in its way.
+ * Serves the list operations from the cache. Every Assign call lists its group, on the thread that also renews
+ * all leases, so a page must cost only as much as its own rows. Each list therefore has an ordered index of the
+ * entries that it can return. Vacant records, which are kept for days, are not in the way of OP_LIST.
  */
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
@@ -43,12 +43,14 @@ void cas_list_update(struct cas_entry *entry)
     set_indexed(&store->leaders, &entry->in_leaders, entry, entry->view.has_leader);
     set_indexed(&store->checkpoints, &entry->in_checkpoints, entry,
                 entry->view.record.checkpoint.n > 0 || entry->view.record.keeps_options);
+    set_indexed(&store->tokens, &entry->in_tokens, entry, entry->view.token_max > 0);
 }
 
 void cas_list_forget(struct cas_entry *entry)
 {
     set_indexed(&entry->store->leaders, &entry->in_leaders, entry, false);
     set_indexed(&entry->store->checkpoints, &entry->in_checkpoints, entry, false);
+    set_indexed(&entry->store->tokens, &entry->in_tokens, entry, false);
 }
 
 /* --- pages --- */
@@ -112,6 +114,24 @@ static void list_checkpoints(const struct cas_store *store, struct election_requ
     }
 }
 
+static void list_tokens(const struct cas_store *store, struct election_request *request)
+{
+    const struct election_name after = checkpoint_page_begin(request);
+    struct tree_cursor cursor;
+    tree_seek(&cursor, store->tokens, &after, compare_name);
+    for (const struct tree_node *node; (node = tree_next(&cursor)) != NULL;) {
+        const struct cas_view *view = &entry_of(node)->view;
+        struct election_leader row = {.kind = view_kind(view),
+                                      .election = view_election(view),
+                                      .token = (uint64_t)view->token_max};
+        row.leader = view->token == row.token ? view_leader(view) : STR("");
+        election_history_describe_lease(&view->history, &row);
+        if (!checkpoint_page_add(request, &row)) {
+            break;
+        }
+    }
+}
+
 void cas_list(struct cas_store *store, struct cas_job *job)
 {
     struct election_request *request = job->request;
@@ -127,14 +147,19 @@ void cas_list(struct cas_store *store, struct cas_job *job)
                                             : STR("elections are being reloaded; retry later"));
         return;
     }
-    /* An export must have every acknowledged value, and an import skips the values that it finds here. */
-    if (request->is_complete &&
+    /*
+     * An export must have every acknowledged value, and an import skips the values that it finds here. A pause
+     * concludes from unchanged tokens that no work has run.
+     */
+    if ((request->is_complete || request->op == OP_LIST_TOKENS) &&
         !cas_catch_up(job, request->export_began.us != 0 ? request->export_began : request->start)) {
         return;
     }
     election_request_clear(request, EA_OK, STR(""));
     if (request->op == OP_LIST_CHECKPOINTS) {
         list_checkpoints(store, request);
+    } else if (request->op == OP_LIST_TOKENS) {
+        list_tokens(store, request);
     } else {
         list_leaders(store, request);
     }

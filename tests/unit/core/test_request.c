@@ -17,7 +17,7 @@ static void every_operation_has_a_name_of_its_own(void **state)
     assert_string_equal(election_op_name(OP_GET), "get");
     assert_string_equal(election_op_name(OP_INFO), "info");
     assert_string_equal(election_op_name(OP_LIST), "list");
-    assert_int_equal(OP_COUNT, 13);
+    assert_int_equal(OP_COUNT, 14);
 }
 
 int main(void)

@@ -74,6 +74,7 @@ static void outcomes_and_actions_are_told_apart(void **state)
                                                             "delete_checkpoint",
                                                             "list_checkpoints",
                                                             "list_jobs",
+                                                            "list_fencing_tokens",
                                                             "assign"};
     for (int a = 0; a < METRICS_ACTION_COUNT; a++) {
         char sample[160];
