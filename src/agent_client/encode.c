@@ -83,6 +83,7 @@ static void add_body(struct buf *json, const struct election_request *request,
         add_number(json, "retries", fields->retries);
         add_number(json, "retry_interval", fields->retry_interval_ms);
         add_number(json, "drain", fields->drain_ms);
+        buf_add_str(json, fields->in_background ? STR(",\"background\":true") : STR(""));
     }
     buf_add_str(json, STR("}"));
 }

@@ -26,6 +26,7 @@ struct agent_request_fields {
     int64_t retries;  /* Renewal: the number of retries while the store is unavailable. */
     int64_t retry_interval_ms; /* Renewal: the delay between retries while the store is unavailable. */
     int64_t drain_ms;          /* Handover: how long the current leader has to stop its work. */
+    bool in_background;        /* Handover: the agent may respond as soon as the drain has begun. */
 };
 
 static inline uint64_t agent_new_campaign_id(struct rng *rng)

@@ -18,3 +18,9 @@ void shed_release(struct api_call *call);
  * store could need its connection, or its place among the urgent calls.
  */
 bool shed_allows_wait(const struct api_call *call);
+
+/*
+ * Returns whether a handover may continue without its connection. It then neither goes ahead of other calls, nor counts
+ * against the limit that renewals need.
+ */
+bool shed_admit_background(struct api_call *call);

@@ -96,7 +96,9 @@ static void call_end(struct api_call *call, enum err err, const ProtobufCMessage
     assert(call->protocol != NULL);
     call_count_end(call, err, message);
     struct exchange *ex = call->ex;
-    call->protocol->send(call, err, response, message);
+    if (!call->has_responded) {
+        call->protocol->send(call, err, response, message);
+    }
     free_first_message(call);
     exchange_release(ex); /* This may free the call. */
 }
@@ -105,6 +107,13 @@ void call_respond(struct api_call *call, const ProtobufCMessage *response)
 {
     assert(response->descriptor == call->method->response);
     call_end(call, EA_OK, response, STR(""));
+}
+
+void call_respond_early(struct api_call *call, const ProtobufCMessage *response)
+{
+    assert(response->descriptor == call->method->response && !call->has_responded);
+    call->has_responded = call->gone = true;
+    call->protocol->send(call, EA_OK, response, STR(""));
 }
 
 static void encode_async(uv_work_t *work)

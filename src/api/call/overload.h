@@ -10,6 +10,8 @@
 /* Per agent: the requests that wait for the store, and the calls in progress for existing leases. */
 #define OVERLOAD_QUEUED_MAX 8192
 #define OVERLOAD_URGENT_MAX 16384
+/* The handovers that continue after their response. The scheduler remembers 16,384 handovers of all sorts. */
+#define OVERLOAD_BACKGROUND_MAX 15000
 
 /*
  * Returns one worker's share of such a limit. Connections are not spread evenly, so a share is at least a

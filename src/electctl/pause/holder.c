@@ -16,6 +16,8 @@ enum pause_class { CLASS_URGENT, CLASS_ORDINARY, CLASS_WAITING, CLASS_COUNT };
 /* Each request to an agent needs a connection. */
 static const unsigned agent_limits[CLASS_COUNT] = {64, 64, 512};
 #define STORE_LIMIT 256
+/* Beyond this many waiting requests, a drain continues at the agent without a connection, and the pause polls it. */
+#define FOREGROUND_MAX 448
 
 struct pause_queue {
     struct list entries;
@@ -135,6 +137,7 @@ static void send_request(struct pause_entry *entry)
     const struct pause_holder *holder = entry->holder;
     struct election_request *request = &entry->request;
     struct agent_request_fields fields;
+    entry->lease.may_drain_in_background = holder->queues[CLASS_WAITING].in_flight > FOREGROUND_MAX;
     *request = pause_lease_request(&entry->lease, &fields);
     request->start = loop_refresh(holder->loop);
     request->deadline = mono_add_ms(request->start, fields.drain_ms > 0 ? fields.drain_ms + DRAIN_SLACK_MS

@@ -17,6 +17,10 @@
 #define JOB_WAIT_MS 1000
 /* A handover can complete after the pause has given up, so its lease is short whatever --term is. */
 #define HANDOVER_TERM_MAX_MS 15000
+/* Thousands of drains can run in the background. The pause must adopt each lease well within its term. */
+#define BACKGROUND_POLL_MAX_MS 2000
+/* An agent forgets such a drain when it restarts. A repeated one waits there too, so it must be rare. */
+#define DRAIN_AGAIN_MIN_MS 10000
 /* With a long term, the pause must still outlast an outage of nearly that length. */
 #define RENEWAL_INTERVAL_MAX_MS 5000
 /* A host that has not made an attempt yet starts it within 10 s, whatever the job's backoff is. */
@@ -57,6 +61,7 @@ struct election_request pause_lease_request(const struct pause_lease *lease,
         request.token = lease->last_drained; /* The next leader could be another pause. */
         request.term_ms = lease->term_ms < HANDOVER_TERM_MAX_MS ? lease->term_ms : HANDOVER_TERM_MAX_MS;
         fields->drain_ms = settings->drain_ms;
+        fields->in_background = lease->may_drain_in_background && !lease->is_job && lease->write == NULL;
         return request;
     case PAUSE_INSPECT:
     case PAUSE_VERIFY:
@@ -112,9 +117,30 @@ static void on_inspected(struct pause_lease *lease, const struct ctl_response *r
 {
     struct job_record record;
     bool is_idle = job_record_parse(str_of(response_text(response, "value")), &record) &&
-                   plan_retry_time(&record).us > wall.us + (lease->runner_left_ms + CLOCK_SKEW_MS) * 1000;
+                   plan_retry_time(&record).us > wall.us + (lease->leader_left_ms + CLOCK_SKEW_MS) * 1000;
     lease->last_drained = is_idle ? lease->runner_token : 0;
     lease->step = is_idle && !lease->settings->is_direct ? PAUSE_DRAIN : PAUSE_CAMPAIGN;
+}
+
+static bool is_draining_in_background(const struct pause_lease *lease, struct mono now)
+{
+    return lease->background_token != 0 && mono_before(now, lease->drain_again_at);
+}
+
+static void poll_drain(struct pause_lease *lease, enum pause_step step, struct mono sent)
+{
+    int64_t interval_ms = lease->term_ms / 5;
+    move(lease, step,
+         mono_add_ms(sent, interval_ms < BACKGROUND_POLL_MAX_MS ? interval_ms : BACKGROUND_POLL_MAX_MS));
+}
+
+/* The leader learns of the drain before its lease expires. If it still leads then, the drain may have been lost. */
+static void on_drain_begun(struct pause_lease *lease, struct mono now)
+{
+    lease->background_token = lease->last_drained;
+    lease->drain_again_at = mono_add_ms(
+        now, lease->leader_left_ms > DRAIN_AGAIN_MIN_MS ? lease->leader_left_ms : DRAIN_AGAIN_MIN_MS);
+    poll_drain(lease, PAUSE_CAMPAIGN, now);
 }
 
 static void on_campaign(struct pause_lease *lease, const struct ctl_response *response, struct mono sent)
@@ -122,6 +148,10 @@ static void on_campaign(struct pause_lease *lease, const struct ctl_response *re
     uint64_t token = object_token(response->json);
     bool is_elected = response_flag(response, "elected") && token != 0;
     job_text_set(lease->leader, sizeof lease->leader, is_elected ? "" : response_text(response, "leader"));
+    lease->leader_left_ms = response_number(response, "expires_in");
+    if (token != 0 && token != lease->background_token) {
+        lease->background_token = 0;
+    }
     if (is_elected) {
         lease->token = token;
         lease->valid_until = lease_valid_until(sent, lease->term_ms);
@@ -141,13 +171,14 @@ static void on_campaign(struct pause_lease *lease, const struct ctl_response *re
             job_text_set(lease->runner, sizeof lease->runner, lease->leader);
         }
         if (lease->is_command) {
-            lease->runner_left_ms = response_number(response, "expires_in");
             wait_for_command(lease, token, sent);
         }
     } else if (token != 0) {
         lease->first_drained = lease->first_drained != 0 ? lease->first_drained : token;
         lease->last_drained = token;
-        if (!lease->settings->is_direct) {
+        if (is_draining_in_background(lease, sent)) {
+            poll_drain(lease, PAUSE_CAMPAIGN, sent);
+        } else if (!lease->settings->is_direct) {
             move(lease, PAUSE_DRAIN, sent);
         }
     }
@@ -268,7 +299,11 @@ void pause_lease_on_response(struct pause_lease *lease, const struct ctl_respons
         on_inspected(lease, response, wall);
         break;
     case PAUSE_DRAIN:
-        move(lease, PAUSE_CAMPAIGN, err == EA_OK ? now : lease->due);
+        if (err == EA_OK && lease->may_drain_in_background && object_token(response->json) == 0) {
+            on_drain_begun(lease, now);
+        } else {
+            move(lease, PAUSE_CAMPAIGN, err == EA_OK ? now : lease->due);
+        }
         break;
     case PAUSE_VERIFY:
         if (err == EA_OK || (err == EA_NOT_FOUND && lease->is_job)) {
@@ -303,6 +338,9 @@ void pause_lease_on_response(struct pause_lease *lease, const struct ctl_respons
         lease->may_have_run = lease->may_have_run || (has_ended && lease->is_relied_on);
         lease->is_relied_on = false;
         lease->step = err_retryable(err) ? PAUSE_RESIGN : PAUSE_DONE;
+        if (has_ended && is_draining_in_background(lease, now)) { /* The drain will still create a lease. */
+            poll_drain(lease, PAUSE_RESIGN, sent);
+        }
         break;
     }
 }

@@ -53,8 +53,11 @@ struct pause_lease {
     char leader[NAME_BYTES_MAX + 1]; /* the other candidate that the last campaign found, or "" */
     uint64_t first_drained;          /* the range of fencing tokens that are being drained, or 0 */
     uint64_t last_drained;
+    bool may_drain_in_background; /* set by the caller before each request */
+    uint64_t background_token;    /* of the lease that an agent is draining in the background, or 0 */
+    struct mono drain_again_at;
     uint64_t runner_token; /* of the command's lease that the last campaign found */
-    int64_t runner_left_ms;
+    int64_t leader_left_ms; /* the rest of the other candidate's lease at the last campaign */
     struct mono inspect_at;
     struct job_record record;
     char runner[NAME_BYTES_MAX + 1]; /* the last one that the pause has waited for, or "" */
