@@ -32,7 +32,8 @@ void option_free(struct option_target *target)
         config_value_fini(&o->value, member_of(target, o));
     }
     mem_free(target->values);
-    target->values = NULL;
+    mem_free(target->arguments);
+    *target = (struct option_target){.table = target->table};
 }
 
 const char *option_split(const char *text, struct str *name)
@@ -111,6 +112,22 @@ static bool is_spelling_of(struct str name, const char *key)
     return matches;
 }
 
+static void add_argument(struct option_target *target, const struct option *option, const char *value)
+{
+    target->arguments = mem_realloc(target->arguments, (target->n_arguments + 1) * sizeof *target->arguments);
+    target->arguments[target->n_arguments++] = (struct option_argument){option, value};
+}
+
+const char *option_argument(const struct option_target *target, const char *key, size_t index)
+{
+    for (size_t i = 0; i < target->n_arguments; i++) {
+        if (strcmp(target->arguments[i].option->value.key, key) == 0 && index-- == 0) {
+            return target->arguments[i].value;
+        }
+    }
+    return NULL;
+}
+
 enum err option_read(struct option_target *const *targets, size_t n, char *const *argv, int *at,
                      struct error *error)
 {
@@ -137,6 +154,7 @@ enum err option_read(struct option_target *const *targets, size_t n, char *const
             } else if (value == NULL) {
                 value = argv[++*at];
             }
+            add_argument(targets[i], o, value);
             return set_value(targets[i], o, shown, value, error);
         }
     }

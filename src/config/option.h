@@ -41,12 +41,19 @@ struct option {
         .value = {.size = sizeof(struct_) } \
     }
 
+struct option_argument {
+    const struct option *option;
+    const char *value; /* points into argv */
+};
+
 /* A table of options and the values parsed for it. */
 struct option_target {
     const struct option *table;
     void *values;       /* the struct that the table describes, allocated by option_new() */
     uint64_t given;     /* one bit per option, set if the user supplied a value */
     uint64_t inherited; /* the bits of `given` whose value came from an environment variable */
+    struct option_argument *arguments; /* in the order of the command line */
+    size_t n_arguments;
 };
 
 struct option_target option_new(const struct option *table);
@@ -68,6 +75,12 @@ enum err option_complete(struct option_target *target, char *const *env, struct 
 /* Sets the option `key` from another variable, unless that is empty or the user has supplied a value. */
 enum err option_inherit(struct option_target *target, const char *key, const char *variable, char *const *env,
                         struct error *error) EA_MUST_CHECK;
+
+/*
+ * `values` has only the last value of a repeated option. This returns each of them as it was typed, and NULL after the
+ * last.
+ */
+const char *option_argument(const struct option_target *target, const char *key, size_t index);
 
 /* Splits the text after "--" into *name and a value. Returns the value, or NULL if there is no "=". */
 const char *option_split(const char *text, struct str *name);

@@ -8,12 +8,22 @@
 #define PAUSE_ELECTION "electctl-pause"
 
 struct pause_selection {
-    const char *kind;   /* or "*" */
+    const char **kinds; /* each once; none selects all kinds */
+    size_t n_kinds;
     bool is_all;        /* selects everything that is listed, in addition to the names */
     char *const *names; /* of elections, shard groups and jobs */
     int n_names;
     json_t *own; /* the candidates of the pause's command; the caller sets an empty object while that runs */
 };
+
+/* Returns the only selected kind, or else "*". */
+static inline const char *pause_select_kind(const struct pause_selection *selection)
+{
+    return selection->n_kinds == 1 ? selection->kinds[0] : "*";
+}
+
+/* Whether this kind is among those that were specified. */
+bool pause_select_names_kind(const struct pause_selection *selection, const char *kind);
 
 /*
  * Blocks on the session, and returns a new object that maps "KIND/ELECTION" to a target: {"kind", "election",
@@ -23,6 +33,9 @@ struct pause_selection {
  */
 json_t *pause_select(struct ctl_session *session, const struct pause_selection *selection, bool checks_names,
                      struct mono *leaders_at);
+
+/* Blocks on the session, and leaves the result of OP_INFO in its response. The strings must not point into that. */
+enum err pause_read_election(struct ctl_session *session, const char *kind, const char *election);
 
 /* Whether the lease in this row of leaders_list() is selected by --all, and lets work run. */
 bool pause_select_is_work(const struct pause_selection *selection, const json_t *row);

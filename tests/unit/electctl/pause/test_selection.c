@@ -24,6 +24,7 @@ static void some_leases_do_no_work(void **state)
         bool is_work;
     } rows[] = {
         {"k", "e", "a", true},
+        {"j", "e", "a", true},
         {"other", "e", "a", false},
         {"k", "orders.0-of-2", "a", true},
         {"k", "orders.member-0", "a", false},
@@ -34,7 +35,7 @@ static void some_leases_do_no_work(void **state)
         {"k", "outer", "parent", false},
         {"k", "outer", "a", true},
     };
-    const struct pause_selection selection = {.kind = "k", .is_all = true};
+    const struct pause_selection selection = {.kinds = (const char *[]){"j", "k"}, .n_kinds = 2, .is_all = true};
     assert_int_equal(setenv("ELECTION_NAME", "outer", 1) | setenv("ELECTION_CANDIDATE", "parent", 1), 0);
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         json_t *row = new_row(rows[i].kind, rows[i].election, rows[i].leader);
@@ -55,7 +56,7 @@ static void only_an_announced_candidate_is_exempt(void **state)
         {"k", "e", "a", false},      {"k", "other", "ci", false}, {"k", "other", "", false},
         {"other", "e", "ci", false},
     };
-    struct pause_selection selection = {.kind = "*", .is_all = true, .own = json_object()};
+    struct pause_selection selection = {.is_all = true, .own = json_object()};
     struct announcement_listener listener;
     struct announcement run;
     assert_true(announcement_listen(&listener));
