@@ -64,6 +64,7 @@ electctl_lib = static_library(
     'pause/pause.c',
     'pause/report.c',
     'pause/selection.c',
+    'pause/tokens.c',
     'pause/watch.c',
     'pause/write.c',
     'request.c',

@@ -11,6 +11,8 @@
 /* Short locks can have any number of names. */
 #define ROWS_MAX 50
 
+#define KEY_BYTES (KIND_BYTES_MAX + NAME_BYTES_MAX + 2)
+
 void pause_report(const char *format, ...)
 {
     char *text = NULL;
@@ -98,11 +100,22 @@ size_t pause_describe(const struct pause_holder *holder, pause_filter *matches, 
     return total;
 }
 
+static const char *key_of(const json_t *row, char out[KEY_BYTES])
+{
+    (void)snprintf(out, KEY_BYTES, "%s/%s", object_text(row, "kind"), object_text(row, "election"));
+    return out;
+}
+
+const json_t *pause_rows_find(const json_t *rows, const json_t *row)
+{
+    char key[KEY_BYTES];
+    return json_object_get(rows, key_of(row, key));
+}
+
 bool pause_rows_add(json_t *rows, json_t *row)
 {
-    char key[KIND_BYTES_MAX + NAME_BYTES_MAX + 2];
-    (void)snprintf(key, sizeof key, "%s/%s", object_text(row, "kind"), object_text(row, "election"));
-    return json_object_get(rows, key) == NULL && json_object_set(rows, key, row) == 0;
+    char key[KEY_BYTES];
+    return json_object_get(rows, key_of(row, key)) == NULL && json_object_set(rows, key, row) == 0;
 }
 
 const char *pause_rows_describe(json_t *rows, struct buf *out)

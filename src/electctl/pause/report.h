@@ -20,6 +20,8 @@ size_t pause_describe(const struct pause_holder *holder, pause_filter *matches, 
 
 /* Adds a row with "kind" and "election" to an object that has one row per election. Returns false if it had one. */
 bool pause_rows_add(json_t *rows, json_t *row);
+/* Returns the row that such an object has for the same election, or NULL. */
+const json_t *pause_rows_find(const json_t *rows, const json_t *row);
 
 /* Appends the names of these rows to `out`, which is empty or the result of pause_describe(), and returns its text. */
 const char *pause_rows_describe(json_t *rows, struct buf *out);

@@ -40,6 +40,9 @@ enum err pause_read_election(struct ctl_session *session, const char *kind, cons
 /* Whether the lease in this row of leaders_list() is selected by --all, and lets work run. */
 bool pause_select_is_work(const struct pause_selection *selection, const json_t *row);
 
+/* Whether the lease in such a row is exempt, although an earlier lease of its election can have been work. */
+bool pause_select_may_hide_work(const struct pause_selection *selection, const json_t *row);
+
 void pause_select_add_own(struct pause_selection *selection, const struct announcement *run);
 /* Returns {"key", "pid", "parent"} if the command has started the leader in this row, or else NULL. */
 const json_t *pause_select_find_own(const struct pause_selection *selection, const json_t *row);
