@@ -66,6 +66,8 @@ static void take_step(struct pause_lease *lease, const struct scripted_step *ste
         *now = lease->valid_until;
     } else if (step->event == 'c') {
         lease->is_command = true;
+    } else if (step->event == 'b') {
+        lease->may_drain_in_background = true;
     } else if (step->event == 'w') {
         *now = mono_add_ms(*now, 12000);
     } else if (step->event == 'r') {
@@ -132,6 +134,28 @@ static void an_election_is_held_once_its_leader_has_stopped(void **state)
     };
     check(direct, ARRAY_LENGTH(direct), true, false);
     check(at_agent, ARRAY_LENGTH(at_agent), false, false);
+}
+
+static void a_drain_in_the_background_is_polled_and_rarely_repeated(void **state)
+{
+#define BEGUN         STEP(HANDOVER, OK, "{'token':'0'}")
+#define DRAINING(ms)  {.event = 'b'}, HOLDS(ms), BEGUN
+#define NOT_HELD      STEP(RESIGN, NOT_FOUND, "{}")
+    static const struct lease_row rows[] = {
+        {{DRAINING(5000), HOLDS(3000), HOLDS(60000), WON(9), HISTORY("resigned", 7)}, HELD},
+        {{DRAINING(5000), WON(9), HISTORY("expired", 7)}, HELD | EXPIRED},
+        {{DRAINING(5000), LOST("", 0), HOLDS(3000), WON(9)}, 0},
+        {{DRAINING(5000), LOST("b", 8), BEGUN}, 0, 8},
+        {{DRAINING(5000), WAIT, HOLDS(5000), BEGUN, HOLDS(3000), WON(9)}, 0},
+        {{DRAINING(20000), WAIT, HOLDS(20000), WAIT, HOLDS(20000), BEGUN}, 0, 7},
+        /* The agent has ignored the field. */
+        {{{.event = 'b'}, HOLDS(5000), STEP(HANDOVER, OK, "{'token':'9'}"), RELEASE, NOT_HELD}, DONE},
+        /* A release waits for the lease that the drain will create. */
+        {{DRAINING(5000), RELEASE, NOT_HELD, NOT_HELD, RESIGNED}, DONE},
+        {{DRAINING(5000), RELEASE, NOT_HELD, WAIT, NOT_HELD}, DONE},
+        {{DRAINING(5000), WON(9), RELEASE, NOT_HELD}, DONE},
+    };
+    check(rows, ARRAY_LENGTH(rows), false, false);
 }
 
 static void work_may_have_run_unless_the_token_is_the_same(void **state)
@@ -320,6 +344,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_election_is_held_once_its_leader_has_stopped),
+        cmocka_unit_test(a_drain_in_the_background_is_polled_and_rarely_repeated),
         cmocka_unit_test(work_may_have_run_unless_the_token_is_the_same),
         cmocka_unit_test(a_job_finishes_and_keeps_its_own_pause),
         cmocka_unit_test(a_command_is_drained_only_in_a_long_backoff),
