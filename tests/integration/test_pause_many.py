@@ -9,7 +9,7 @@ from harness import clock as clocks
 from harness.agent import Agent
 from harness.bulk import elect_all, pipeline
 from harness.callers import Callers
-from harness.client import Client
+from harness.calls import Client
 from harness.electctl import Electctl
 from harness.pairs import LONG
 from harness.program import wait_for
@@ -42,7 +42,7 @@ def test_each_kind_is_paused(site: Agent, start: Start, clock: clocks.Clock, bri
 def test_each_kind_is_checked(agents: Callable[..., Agent], tmp_path: pathlib.Path) -> None:
     callers = Callers(tmp_path / "tokens", ops="admin *", team="admin default\nadmin shop order*")
     agent = agents(AUTH_TOKENS_FILE=callers.path).start()
-    agent.json("POST", "/election/relay", {"candidate": "ann", "term": LONG}, callers.header("ops"))
+    agent.http("POST", "/election/relay", {"candidate": "ann", "term": LONG}, callers.header("ops"))
     for kind, caller, status, message in [("shpo", "ops", REJECTED, 'kind "shpo" has no leader'), ("shop", "team", REJECTED, "permission denied"),
                                           ("a/b", "ops", 2, "kind")]:
         code, out, err = Electctl(agent).run("pause", "--all", "-k", kind, "-k", "default", "--wait=5s", "--", "echo", ELECTCTL_BEARER=callers.tokens[caller])

@@ -1,4 +1,5 @@
 """ListFencingTokens, with which `electctl pause --all` finds the work that its stream of events has missed."""
+import json
 import pathlib
 import re
 import types
@@ -28,8 +29,9 @@ def lead(agent: Agent, election: str, leader: str) -> str:
 def listed(agent: Agent, query: str = "", **headers: str) -> dict[str, dict]:
     rows, page_token = {}, ""
     while True:
-        status, page = agent.json("GET", f"/fencing-tokens?page_token={page_token}&{query}", None, headers)
-        assert status == 200, page
+        status, _, text = agent.http("GET", f"/fencing-tokens?page_token={page_token}&{query}", None, headers)
+        assert status == 200, text
+        page = json.loads(text)
         rows |= {f"{row.pop('kind')}/{row.pop('election')}": row for row in page["elections"]}
         if not (page_token := page["next_page_token"]):
             return rows
