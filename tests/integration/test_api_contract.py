@@ -32,7 +32,7 @@ def error(response):
 def test_the_examples_of_the_reference_work(agent):
     last = ["DeleteCheckpoint", "Resign", "Handover", "SetStatus"]  # these remove what the other examples use
     assert Electctl(agent).run("run", "--schedule", "0 2 * * *", "backup", "--", "true")[0] == 0
-    for name in [name for name in METHODS if name not in [*last, "GetPods"]] + last:
+    for name in [name for name in METHODS if name not in [*last, "GetPods", "ListFencingTokens"]] + last:
         method, example = METHODS[name], METHODS[name].example
         body = example.body.replace("1790000000000001", agent.json("POST", "/election/job", CAMPAIGN)[1]["token"])
         if method.server_streams:

@@ -164,7 +164,7 @@ def test_calls_that_wait_for_another_candidate(scenario, clock, cause):
 def test_calls_that_wait_for_the_store(scenario, redis, clock, cause):
     """Each cause leaves some calls open, and their clients disconnect."""
     agent = scenario.start_agent(DRIVER="redis", REDIS_URLS=redis.url, REDIS_OPERATION_TIMEOUT="60s")
-    keys = [key for key, row in TABLE.items() if row.rate and key not in ("Beat", "GetPods")]  # Beat waits for only 250 ms
+    keys = [key for key, row in TABLE.items() if row.rate and key not in ("Beat", "GetPods", "ListFencingTokens")]  # Beat waits for only 250 ms
     calls = []
     for protocol in PROTOCOLS:
         for number, key in enumerate(keys):

@@ -90,7 +90,7 @@ def resign_all(agent: Agent) -> None:
 @pytest.mark.timed
 def test_all_leaders_drain_at_the_same_time(agent: Agent, start: Start) -> None:  # noqa: F811
     elect_all(agent, NAMES)
-    command = pause(start, agent, "--all", *MIGRATE)
+    command = pause(start, agent, "--all", "--drain=10m", *MIGRATE)
     wait_for_all_drains(agent)
     assert "migrating" not in command.output
     resign_all(agent)

@@ -9,6 +9,7 @@ import pytest
 from harness.agent import Agent
 from harness.bulk import elect_all
 from harness.callers import Callers
+from harness.calls import METHODS
 from harness.faulty_link import FaultyLink
 from harness.pairs import LONG, postgres_for
 from harness.previous import released
@@ -88,6 +89,12 @@ def test_the_list_has_only_what_the_caller_may_observe(request: pytest.FixtureRe
     agent = agents("guarded", **on_store(url), AUTH_TOKENS_FILE=callers.path).start()
     for query in "page_size=1", "kind=shop":
         assert listed(agent, query, **callers.header("team")).keys() == {"shop/order-1", "shop/orders"}
+
+
+def test_the_example_of_the_reference_works(request: pytest.FixtureRequest, agents: Agents) -> None:
+    agent, example = shared_agent(agents, postgres_for(request).url()), METHODS["ListFencingTokens"].example
+    token = lead(agent, "job", "node-1")
+    assert agent.json("GET", example.target)[1] == json.loads(example.response.replace("1790000000000001", token))
 
 
 def test_other_stores_have_no_list(agent: Agent) -> None:

@@ -168,6 +168,7 @@ static const struct row {
     {METHOD_DELETE_CHECKPOINT, "/elections/default/e/checkpoint", "election=e", {"NOT_FOUND/5", "STANDBY/9", "NOT_FOUND/5", UNAVAILABLE}},
     {METHOD_LIST_CHECKPOINTS, "/checkpoints", "page_size=1", {OK, OK, OK, UNAVAILABLE}},
     {METHOD_LIST_JOBS, "/jobs", "page_size=1", {OK, OK, OK, UNAVAILABLE}},
+    {METHOD_LIST_TOKENS, "/fencing-tokens", "page_size=1", {NOT_ENABLED, NOT_ENABLED, NOT_ENABLED, NOT_ENABLED}},
     {METHOD_OBSERVE, "/elections/default/events", "kind=default", {OPEN, OPEN, LEAVING, UNAVAILABLE}},
     /* These do not depend on the election store. */
     {METHOD_GET_PODS, "/kube/n/d/pods", "namespace=n&deployment=d", {NOT_ENABLED, NOT_ENABLED, NOT_ENABLED, NOT_ENABLED}},
