@@ -49,9 +49,9 @@ struct option_argument {
 /* A table of options and the values parsed for it. */
 struct option_target {
     const struct option *table;
-    void *values;       /* the struct that the table describes, allocated by option_new() */
-    uint64_t given;     /* one bit per option, set if the user supplied a value */
-    uint64_t inherited; /* the bits of `given` whose value came from an environment variable */
+    void *values;                      /* the struct that the table describes, allocated by option_new() */
+    uint64_t given;                    /* one bit per option, set if the user supplied a value */
+    uint64_t inherited;                /* the bits of `given` whose value came from an environment variable */
     struct option_argument *arguments; /* in the order of the command line */
     size_t n_arguments;
 };

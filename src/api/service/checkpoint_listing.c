@@ -196,7 +196,8 @@ static void respond(struct api_call *call, const struct listing_page *page)
 void checkpoint_listing_get(struct api_call *call)
 {
     const PB(ListCheckpointsRequest) *in = (const void *)call->request;
-    checkpoint_listing_start(call, &(struct listing_query){.op = OP_LIST_CHECKPOINTS, .page_size = in->page_size,
+    checkpoint_listing_start(call, &(struct listing_query){.op = OP_LIST_CHECKPOINTS,
+                                                           .page_size = in->page_size,
                                                            .page_token = str_of(in->page_token),
                                                            .kind = str_of(in->kind),
                                                            .prefix = str_of(in->prefix),

@@ -56,7 +56,8 @@ static void respond(struct api_call *call, const struct listing_page *page)
 void jobs_list(struct api_call *call)
 {
     const PB(ListJobsRequest) *in = (const void *)call->request;
-    checkpoint_listing_start(call, &(struct listing_query){.op = OP_LIST_CHECKPOINTS, .page_size = in->page_size,
+    checkpoint_listing_start(call, &(struct listing_query){.op = OP_LIST_CHECKPOINTS,
+                                                           .page_size = in->page_size,
                                                            .page_token = str_of(in->page_token),
                                                            .uses_value = job_is_listed,
                                                            .new_entry = new_job,

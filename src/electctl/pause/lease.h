@@ -56,7 +56,7 @@ struct pause_lease {
     bool may_drain_in_background; /* set by the caller before each request */
     uint64_t background_token;    /* of the lease that an agent is draining in the background, or 0 */
     struct mono drain_again_at;
-    uint64_t runner_token; /* of the command's lease that the last campaign found */
+    uint64_t runner_token;  /* of the command's lease that the last campaign found */
     int64_t leader_left_ms; /* the rest of the other candidate's lease at the last campaign */
     struct mono inspect_at;
     struct job_record record;

@@ -52,8 +52,7 @@ static void resume(struct loop *loop, struct loop_timer *timer)
         cas_list(store, job);
     } else if (!mono_before(store->polled_at, job->request->start)) { /* The store responds. */
         cas_reject(job, EA_UNAVAILABLE,
-                   STR("still " CHECKPOINT_SCAN_TEXT
-                       " the changed elections; retry in a few seconds"));
+                   STR("still " CHECKPOINT_SCAN_TEXT " the changed elections; retry in a few seconds"));
     } else {
         cas_reject(job, EA_UNAVAILABLE, str_of(store->backend->poll(store)));
     }

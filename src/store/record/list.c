@@ -121,9 +121,8 @@ static void list_tokens(const struct cas_store *store, struct election_request *
     tree_seek(&cursor, store->tokens, &after, compare_name);
     for (const struct tree_node *node; (node = tree_next(&cursor)) != NULL;) {
         const struct cas_view *view = &entry_of(node)->view;
-        struct election_leader row = {.kind = view_kind(view),
-                                      .election = view_election(view),
-                                      .token = (uint64_t)view->token_max};
+        struct election_leader row = {
+            .kind = view_kind(view), .election = view_election(view), .token = (uint64_t)view->token_max};
         row.leader = view->token == row.token ? view_leader(view) : STR("");
         election_history_describe_lease(&view->history, &row);
         if (!checkpoint_page_add(request, &row)) {

@@ -138,9 +138,9 @@ static void an_election_is_held_once_its_leader_has_stopped(void **state)
 
 static void a_drain_in_the_background_is_polled_and_rarely_repeated(void **state)
 {
-#define BEGUN         STEP(HANDOVER, OK, "{'token':'0'}")
-#define DRAINING(ms)  {.event = 'b'}, HOLDS(ms), BEGUN
-#define NOT_HELD      STEP(RESIGN, NOT_FOUND, "{}")
+#define BEGUN        STEP(HANDOVER, OK, "{'token':'0'}")
+#define DRAINING(ms) {.event = 'b'}, HOLDS(ms), BEGUN
+#define NOT_HELD     STEP(RESIGN, NOT_FOUND, "{}")
     static const struct lease_row rows[] = {
         {{DRAINING(5000), HOLDS(3000), HOLDS(60000), WON(9), HISTORY("resigned", 7)}, HELD},
         {{DRAINING(5000), WON(9), HISTORY("expired", 7)}, HELD | EXPIRED},

@@ -36,7 +36,8 @@ static void some_leases_do_no_work(void **state)
         {"k", "outer", "parent", false},
         {"k", "outer", "a", true},
     };
-    const struct pause_selection selection = {.kinds = (const char *[]){"j", "k"}, .n_kinds = 2, .is_all = true};
+    const struct pause_selection selection = {
+        .kinds = (const char *[]){"j", "k"}, .n_kinds = 2, .is_all = true};
     assert_int_equal(setenv("ELECTION_NAME", "outer", 1) | setenv("ELECTION_CANDIDATE", "parent", 1), 0);
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         json_t *row = new_row(rows[i].kind, rows[i].election, rows[i].leader);
