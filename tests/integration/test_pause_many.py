@@ -14,6 +14,7 @@ from harness.electctl import Electctl
 from harness.pairs import LONG
 from harness.program import wait_for
 from harness.rest_calls import campaign, extend, leader_of, resign
+from harness.shipped_proxy import ShippedProxy
 from test_pause import MIGRATE, REJECTED, WORK_RAN, Start, finish, is_paused, pause, shows, site, start  # noqa: F401
 from test_pause_pipeline import lead_briefly, status_of, until_command
 
@@ -88,9 +89,15 @@ def resign_all(agent: Agent) -> None:
 
 
 @pytest.mark.timed
-def test_all_leaders_drain_at_the_same_time(agent: Agent, start: Start) -> None:  # noqa: F811
+@pytest.mark.parametrize("proxy", [None, *(pytest.param(kind, marks=pytest.mark.thorough) for kind in ("nginx", "haproxy"))])
+def test_all_leaders_drain_at_the_same_time(request: pytest.FixtureRequest, agent: Agent, start: Start, tmp_path: pathlib.Path,  # noqa: F811
+                                            proxy: str | None) -> None:
+    target = agent
+    if proxy:
+        target = ShippedProxy(proxy, tmp_path / proxy, [agent.http_port]).start()
+        request.addfinalizer(target.stop)
     elect_all(agent, NAMES)
-    command = pause(start, agent, "--all", "--drain=10m", *MIGRATE)
+    command = pause(start, target, "--all", "--drain=10m", *MIGRATE)
     wait_for_all_drains(agent)
     assert "migrating" not in command.output
     resign_all(agent)
