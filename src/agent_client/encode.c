@@ -83,6 +83,7 @@ static void add_body(struct buf *json, const struct election_request *request,
         add_number(json, "retries", fields->retries);
         add_number(json, "retry_interval", fields->retry_interval_ms);
         add_number(json, "drain", fields->drain_ms);
+        buf_add_str(json, fields->in_background ? STR(",\"background\":true") : STR(""));
     }
     buf_add_str(json, STR("}"));
 }
@@ -98,6 +99,15 @@ static void add_checkpoints_path(struct buf *path, const struct election_request
     buf_add_url_component(path, request->after);
 }
 
+static void add_tokens_path(struct buf *path, const struct election_request *request, int64_t waited_ms)
+{
+    buf_format(path, "/fencing-tokens?page_size=%" PRIu32 "&waited=%" PRId64 "&kind=", request->page_size,
+               waited_ms);
+    buf_add_url_component(path, request->kind);
+    buf_add_str(path, STR("&page_token="));
+    buf_add_url_component(path, request->after);
+}
+
 const char *agent_request_encode(const struct election_request *request,
                                  const struct agent_request_fields *fields, struct buf *path,
                                  struct buf *json)
@@ -107,6 +117,10 @@ const char *agent_request_encode(const struct election_request *request,
         if (request->is_complete) {
             buf_format(path, "&waited=%" PRId64, fields->waited_ms);
         }
+        return "GET";
+    }
+    if (request->op == OP_LIST_TOKENS) {
+        add_tokens_path(path, request, fields->waited_ms);
         return "GET";
     }
     const struct route *route = &routes[request->op];

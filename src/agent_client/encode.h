@@ -15,7 +15,7 @@
 /* Request fields that the agent handles itself instead of passing them to its store. Zero values are omitted. */
 struct agent_request_fields {
     int64_t wait_ms;   /* Campaign: how long the agent may wait for the lease before responding. */
-    int64_t waited_ms; /* How long a campaign has already been waiting, or an export has been running. */
+    int64_t waited_ms; /* How long a campaign has already been waiting, or a list has been running. */
     /*
      * Campaign: if a lease already exists under this candidate name, treat it as another process's lease and
      * do not renew it.
@@ -26,6 +26,7 @@ struct agent_request_fields {
     int64_t retries;  /* Renewal: the number of retries while the store is unavailable. */
     int64_t retry_interval_ms; /* Renewal: the delay between retries while the store is unavailable. */
     int64_t drain_ms;          /* Handover: how long the current leader has to stop its work. */
+    bool in_background;        /* Handover: the agent may respond as soon as the drain has begun. */
 };
 
 static inline uint64_t agent_new_campaign_id(struct rng *rng)
@@ -38,7 +39,7 @@ void agent_request_path(struct buf *path, const char *root, struct str kind, str
 
 /*
  * Appends the path and the JSON body, if any, and returns the HTTP method. OP_LIST and OP_KINDS are not
- * supported. For OP_LIST_CHECKPOINTS, `after` is the page token.
+ * supported. For the other lists, `after` is the page token.
  */
 const char *agent_request_encode(const struct election_request *request,
                                  const struct agent_request_fields *fields, struct buf *path,
