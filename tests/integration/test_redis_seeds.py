@@ -9,13 +9,14 @@ from harness.election import Node
 from harness.ports import free_port
 from harness.redis_setup import PATIENT, make_cluster, managed, servers  # noqa: F401
 from harness.replicated import Endpoint
-from harness.rest_calls import campaign, says
+from harness.rest_calls import campaign, extend, says
 from test_redis_addresses import TERM, keeps_renewing, lead
 from test_redis_cluster import on_clusters, urls_of
 from test_redis_cluster_faults import elections_on, electctl
 
 NOT_ELECTED = 73
 OTHER_CLUSTER, TIE = "belongs to another Redis Cluster", "different Redis Clusters"
+DOUBTED = "no longer lead to this Redis Cluster"
 
 
 class Seed(Endpoint):
@@ -141,7 +142,7 @@ def test_a_new_quorum_starts_without_a_cluster_that_has_no_vote(agents, servers,
 # --- a running process ---
 
 @pytest.mark.parametrize("n_seeds, is_new", [(1, False), (1, True), (3, False)], ids=["one seed", "one seed, at first without slots", "three seeds"])
-def test_a_running_process_stays_in_its_cluster(agents, servers, managed, clock, n_seeds, is_new):  # noqa: F811
+def test_a_running_process_does_not_follow_one_seed(agents, servers, managed, clock, n_seeds, is_new):  # noqa: F811
     nodes, (stranger,) = make_cluster(servers, 3), servers(1, "--cluster-enabled", "yes")
     seed = managed(Seed(nodes[0]))
     agent = agents(**on_clusters([[seed, *nodes[1:n_seeds]]], **PATIENT)).start()
@@ -157,8 +158,36 @@ def test_a_running_process_stays_in_its_cluster(agents, servers, managed, clock,
     for node in nodes[1:]:  # The seed may be the first to be connected again.
         node.call("CLIENT", "KILL", "TYPE", "normal")
     clock.advance(5)
-    keeps_renewing(clock, agent, tokens)
+    if n_seeds == 1:  # A new process would use the other cluster.
+        assert says(agent, DOUBTED) and not agent.ready()
+        assert clock.call(extend, agent, *tokens, "a", TERM)[0] == 412
+        seed.lead_to(nodes[1])
+        clock.wait_for(lambda: clock.call(campaign, agent, *tokens, "a", TERM)[1].get("elected"), "a leader", 180)
+    else:
+        keeps_renewing(clock, agent, tokens)
     assert stranger.call("KEYS", "*") == []
+
+
+def test_a_process_that_started_with_a_minority_of_its_seeds_stops_at_a_tie(agents, servers, managed, clock):  # noqa: F811
+    (node,), (stranger,) = make_cluster(servers, 1), make_cluster(servers, 1)
+    seed = managed(Seed(None))
+    agent = agents(**on_clusters([[stranger, seed]], **PATIENT)).spawn()
+    clock.wait_for(agent.ready, "the agent")
+    seed.lead_to(node)
+    clock.wait_for(lambda: says(agent, DOUBTED), "the warning")
+    elects_nobody(clock, agent, "job", seconds=5)
+
+
+@pytest.mark.parametrize("is_running", [False, True], ids=["new", "running"])
+def test_a_seed_with_a_partial_map_does_not_block_the_cluster(agents, servers, managed, clock, is_running):  # noqa: F811
+    """A server that has lost its nodes.conf claims the slots of its keys under a new ID."""
+    (node,), (lost,) = make_cluster(servers, 1), servers(1, "--cluster-enabled", "yes")
+    lost.call("CLUSTER", "ADDSLOTS", 0, 1)
+    seed = managed(Seed(node if is_running else lost))
+    agent = agents(**on_clusters([[seed] if is_running else [seed, node]], **PATIENT)).start()
+    seed.lead_to(lost)
+    clock.advance(10)
+    assert is_elected(clock, agent, "job") and lost.call("KEYS", "*") == []
 
 
 def test_a_seed_that_is_a_primary_is_not_used_in_another_cluster(agents, servers, clock):  # noqa: F811
@@ -190,15 +219,14 @@ def test_an_outage_does_not_lead_to_a_cluster_that_ran_beside_the_own(agents, se
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("n_seeds, n_left", [(1, 0), (2, 0), (2, 1)])
+@pytest.mark.parametrize("n_seeds, n_left", [(1, 0), (2, 0), (2, 2)])
 def test_the_seeds_lead_to_a_replacement_cluster(agents, servers, managed, clock, n_seeds, n_left):  # noqa: F811
     old, new = make_cluster(servers, 2), make_cluster(servers, 2)
     seeds = [managed(Seed(node)) for node in old[:n_seeds]]
     agent = agents(**on_clusters([seeds], **PATIENT)).start()
     for seed, node in zip(seeds, new):
         seed.lead_to(node)
-    clock.advance(15)
-    assert agent.ready() and new[0].call("KEYS", "*") == []
+    clock.wait_for(lambda: says(agent, DOUBTED), "the warning")
     for node in old[n_left:]:
         node.kill()
     election = next(elections_on(new, new[0]))

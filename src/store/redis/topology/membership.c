@@ -23,7 +23,10 @@ struct cluster_peer {
 struct cluster_membership {
     struct membership_options options;
     bool is_chosen;
+    bool had_majority; /* more than half of the seeds have led to the chosen cluster */
+    bool is_doubted;   /* the chosen cluster must not be used */
     bool is_closing;
+    struct mono doubted_since; /* MONO_NEVER while the votes raise no doubt */
     struct node_ids ids;
     struct cluster_peer *peers;
     struct loop_timer recheck;
@@ -37,7 +40,6 @@ struct cluster_membership {
 
 static enum own_cluster own_cluster_state(const struct cluster_membership *membership)
 {
-    const struct membership_options *options = &membership->options;
     const struct cluster_peer *peer = membership->peers;
     while (peer != NULL && !peer->is_member) {
         peer = peer->next;
@@ -45,8 +47,27 @@ static enum own_cluster own_cluster_state(const struct cluster_membership *membe
     if (peer == NULL) {
         return membership->is_chosen ? OWN_CLUSTER_SILENT : OWN_CLUSTER_NONE;
     }
-    bool is_complete = options->is_complete != NULL && options->is_complete(options->user);
-    return is_complete ? OWN_CLUSTER_COMPLETE : OWN_CLUSTER_PARTIAL;
+    return OWN_CLUSTER_RESPONDS;
+}
+
+static size_t count_seeds(const struct cluster_membership *membership, enum seed_state state)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < membership->n_seeds; i++) {
+        n += membership->votes[i].state == state;
+    }
+    return n;
+}
+
+static void update_doubt(struct cluster_membership *membership, struct mono now)
+{
+    membership->had_majority |= count_seeds(membership, SEED_OWN) > membership->n_seeds / 2;
+    int64_t wait_ms = membership->is_chosen ? seed_vote_doubt_ms(membership->votes, membership->n_seeds,
+                                                                 membership->had_majority)
+                                            : SEED_LOSES;
+    membership->doubted_since = wait_ms == SEED_LOSES ? MONO_NEVER : mono_min(membership->doubted_since, now);
+    membership->is_doubted =
+        wait_ms != SEED_LOSES && !mono_before(now, mono_add_ms(membership->doubted_since, wait_ms));
 }
 
 /* Call this after every change. Returns true if the process must now use the cluster of `vote`, which may be NULL. */
@@ -55,6 +76,7 @@ static bool update_vote(struct cluster_membership *membership, const struct seed
     struct mono now = loop_now(membership->options.worker->loop);
     enum own_cluster own = own_cluster_state(membership);
     bool has_won = false;
+    update_doubt(membership, now);
     for (size_t i = 0; i < membership->n_seeds; i++) {
         const struct seed_vote *seed = &membership->votes[i];
         struct mono *since = &membership->wins_since[i];
@@ -67,15 +89,6 @@ static bool update_vote(struct cluster_membership *membership, const struct seed
         has_won |= seed == vote && !mono_before(now, mono_add_ms(*since, wait_ms));
     }
     return has_won;
-}
-
-static size_t count_seeds(const struct cluster_membership *membership, enum seed_state state)
-{
-    size_t n = 0;
-    for (size_t i = 0; i < membership->n_seeds; i++) {
-        n += membership->votes[i].state == state;
-    }
-    return n;
 }
 
 static void note_failure(struct seed_vote *vote)
@@ -163,6 +176,8 @@ static void choose_cluster(struct cluster_peer *winner)
                      "the seeds lead to a new Redis Cluster; using it instead of the previous one");
     }
     membership->is_chosen = true;
+    membership->had_majority = membership->is_doubted = false;
+    membership->doubted_since = MONO_NEVER;
     node_ids_copy(&membership->ids, &winner->vote->ids);
     for (size_t i = 0; i < membership->n_seeds; i++) {
         membership->votes[i].state = SEED_PENDING;
@@ -196,13 +211,20 @@ static void note_member(struct cluster_peer *peer)
         }
     }
     (void)update_vote(membership, NULL);
+    /* Its servers are connected again and again, so the cluster does not count as silent. */
+    if (membership->is_doubted) {
+        peer->is_member = false;
+        peer->is_rejected = true;
+        conn_reject(peer->conn, "the seeds no longer lead to this Redis Cluster; correct redis.urls, or stop "
+                                "all its servers if you have replaced it");
+    }
 }
 
 static void reject(struct cluster_peer *peer)
 {
     peer->is_rejected = true;
     conn_reject(peer->conn, "server belongs to another Redis Cluster; waiting for the primary's new address");
-    if (peer->vote == NULL || peer->vote->is_foreign) {
+    if (peer->vote == NULL || (peer->vote->is_foreign && !peer->membership->is_doubted)) {
         return;
     }
     /* Only a later reply shows that both clusters are running. A member may have hung or been reset. */
@@ -232,12 +254,25 @@ static void note_other_cluster(struct cluster_peer *peer, const struct node_ids 
     }
 }
 
+static bool lacks_slots(const struct resp_value *map)
+{
+    size_t n = 0;
+    struct slot_range range;
+    for (size_t i = 0; i < map->n && cluster_read_range(&map->items[i], &range); i++) {
+        n += range.last - range.first + 1;
+    }
+    return n < REDIS_SLOTS;
+}
+
 static void check_map(struct cluster_peer *peer, const struct resp_value *reply)
 {
     struct cluster_membership *membership = peer->membership;
     struct node_ids ids = {0};
     node_ids_set(&ids, reply);
     bool is_map = reply->type == RESP_ARRAY && reply->n > 0;
+    if (is_map && peer->vote != NULL) {
+        peer->vote->is_partial = lacks_slots(reply);
+    }
     peer->is_member = is_map && membership->is_chosen && !node_ids_are_disjoint(&membership->ids, &ids);
     if (peer->is_member) {
         note_member(peer);
@@ -369,6 +404,7 @@ struct cluster_membership *membership_new(const struct membership_options *optio
     struct cluster_membership *membership = mem_zalloc(sizeof *membership);
     membership->options = *options;
     membership->recheck.fire = on_recheck_timer;
+    membership->doubted_since = MONO_NEVER;
     membership->n_seeds = url->n_servers;
     membership->votes = mem_zalloc(url->n_servers * sizeof *membership->votes);
     membership->wins_since = mem_alloc(url->n_servers * sizeof *membership->wins_since);

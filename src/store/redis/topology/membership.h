@@ -23,8 +23,6 @@ struct membership_options {
     bool connects_to_seeds;
     /* Called when the seed behind `conn` has led to the first cluster, or to one that replaces it. */
     void (*on_chosen)(void *user, struct redis_conn *conn);
-    /* Optional. Returns true if every slot has a connected primary. */
-    bool (*is_complete)(void *user);
     void *user;
 };
 

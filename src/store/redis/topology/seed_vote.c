@@ -2,22 +2,32 @@
 
 struct vote_counts {
     size_t n_for;
-    size_t n_against;
+    size_t weight_for;
+    size_t weight_own;
+    size_t weight_against; /* includes weight_own */
     bool has_pending;
-    bool has_own;
     bool has_foreign; /* among the votes for the cluster */
 };
+
+/* A server that has lost its nodes.conf claims the slots of its keys under a new ID. It must not cause a tie. */
+static size_t weight_of(const struct seed_vote *seed)
+{
+    return seed->is_partial ? 2 : 3;
+}
 
 static struct vote_counts count_votes(const struct seed_vote *seed, const struct seed_vote *seeds, size_t n)
 {
     struct vote_counts counts = {0};
     for (const struct seed_vote *other = seeds; other < seeds + n; other++) {
         counts.has_pending |= other->state == SEED_PENDING;
-        counts.has_own |= other->state == SEED_OWN;
-        if (other->state == SEED_OTHER && node_ids_are_disjoint(&seed->ids, &other->ids)) {
-            counts.n_against++;
+        if (other->state == SEED_OWN) {
+            counts.weight_own += weight_of(other);
+            counts.weight_against += weight_of(other);
+        } else if (other->state == SEED_OTHER && node_ids_are_disjoint(&seed->ids, &other->ids)) {
+            counts.weight_against += weight_of(other);
         } else if (other->state == SEED_OTHER) {
             counts.n_for++;
+            counts.weight_for += weight_of(other);
             counts.has_foreign |= other->is_foreign;
         }
     }
@@ -41,18 +51,32 @@ int64_t seed_vote_wait_ms(const struct seed_vote *seed, const struct seed_vote *
     }
     struct vote_counts counts = count_votes(seed, seeds, n);
     bool has_majority = counts.n_for > n / 2;
-    if (counts.has_own || counts.n_for <= counts.n_against) {
+    if (counts.weight_for <= counts.weight_against) {
         return SEED_LOSES;
     }
-    switch (own) {
-    case OWN_CLUSTER_NONE:
+    if (own == OWN_CLUSTER_NONE) {
         return has_majority ? 0 : wait_for_other_seeds_ms(seed, &counts);
-    case OWN_CLUSTER_SILENT:
-        return has_majority || !counts.has_foreign ? SEED_RECONNECT_WAIT_MS : SEED_LOSES;
-    case OWN_CLUSTER_PARTIAL: /* a single seed may be the failed primary's former address */
-        return has_majority && n > 1 ? SEED_RECONNECT_WAIT_MS : SEED_LOSES;
-    case OWN_CLUSTER_COMPLETE:
-        break;
     }
-    return SEED_LOSES;
+    /* A single seed may be the former address of one of the cluster's own servers. */
+    bool replaces = own == OWN_CLUSTER_SILENT ? has_majority || !counts.has_foreign : has_majority && n > 1;
+    return replaces && !seed->is_partial ? SEED_RECONNECT_WAIT_MS : SEED_LOSES;
+}
+
+int64_t seed_vote_doubt_ms(const struct seed_vote *seeds, size_t n, bool had_majority)
+{
+    int64_t wait_ms = SEED_LOSES;
+    for (const struct seed_vote *seed = seeds; seed < seeds + n; seed++) {
+        if (seed->state != SEED_OTHER || seed->is_partial) {
+            continue;
+        }
+        struct vote_counts counts = count_votes(seed, seeds, n);
+        if (counts.n_for > n / 2) {
+            return 0;
+        }
+        if (counts.weight_for > counts.weight_own ||
+            (counts.weight_for == counts.weight_own && !had_majority)) {
+            wait_ms = SEED_RECONNECT_WAIT_MS;
+        }
+    }
+    return wait_ms;
 }

@@ -1,6 +1,6 @@
 /*
- * Decides when a process follows the seeds of a URL to a Redis Cluster. DESIGN.md explains the rules. The function
- * performs no I/O, and the caller owns the structs.
+ * Decides when a process follows the seeds of a URL to a Redis Cluster. DESIGN.md explains the rules. The functions
+ * perform no I/O, and the caller owns the structs.
  */
 #pragma once
 
@@ -22,15 +22,15 @@ enum seed_state {
 struct seed_vote {
     struct node_ids ids; /* of its slot map, with SEED_OTHER */
     enum seed_state state;
+    bool is_partial; /* its slot map lacks some slots */
     bool has_failed; /* at any time */
     bool is_foreign; /* the cluster in use has responded while this seed led to another */
 };
 
 enum own_cluster {
-    OWN_CLUSTER_NONE,     /* the process has not chosen a cluster yet */
-    OWN_CLUSTER_SILENT,   /* none of its servers responds */
-    OWN_CLUSTER_PARTIAL,  /* some slots have no connected primary */
-    OWN_CLUSTER_COMPLETE, /* all have one */
+    OWN_CLUSTER_NONE,   /* the process has not chosen a cluster yet */
+    OWN_CLUSTER_SILENT, /* none of its servers responds */
+    OWN_CLUSTER_RESPONDS,
 };
 
 /*
@@ -39,3 +39,9 @@ enum own_cluster {
  */
 int64_t seed_vote_wait_ms(const struct seed_vote *seed, const struct seed_vote *seeds, size_t n,
                           enum own_cluster own);
+
+/*
+ * Returns how long these votes must last before the process stops using its cluster, because other processes may use
+ * another one, or SEED_LOSES. `had_majority` is true if more than half of the seeds have led to the cluster in use.
+ */
+int64_t seed_vote_doubt_ms(const struct seed_vote *seeds, size_t n, bool had_majority);

@@ -20,6 +20,7 @@
  *   ?  pending            a, b, c  leads to that cluster
  *   -  failed             A, B, C  the same, and was seen beside the cluster in use
  *   =  the cluster in use r        leads to cluster a after a failure
+ *                         p, q     leads to that cluster, whose map lacks slots
  *                         _        has a slot map without IDs
  */
 struct vote_row {
@@ -32,25 +33,49 @@ static enum seed_state state_of(char seed)
     return seed == '?' ? SEED_PENDING : seed == '-' ? SEED_FAILED : seed == '=' ? SEED_OWN : SEED_OTHER;
 }
 
+struct votes {
+    struct seed_vote seeds[SEEDS_MAX];
+    uint64_t ids[SEEDS_MAX];
+    size_t n;
+};
+
+static void read_votes(struct votes *votes, const char *seeds)
+{
+    votes->n = strlen(seeds);
+    for (size_t i = 0; i < votes->n; i++) {
+        char seed = seeds[i];
+        /* A seed that has no vote keeps the IDs of its last one. */
+        votes->ids[i] = seed == 'r' || isalpha(seed) == 0 ? 'a' : (uint64_t)tolower(seed);
+        votes->seeds[i] = (struct seed_vote){.state = state_of(seed),
+                                             .ids = {&votes->ids[i], seed != '_'},
+                                             .is_partial = seed == 'p' || seed == 'q',
+                                             .has_failed = seed == 'r' || seed == '-',
+                                             .is_foreign = isupper(seed) != 0};
+    }
+}
+
+static void check_wait(const struct vote_row *row, int64_t wait_ms)
+{
+    if (wait_ms != row->wait_ms) {
+        fail_msg("seeds %s: got %d, expected %d", row->seeds, (int)wait_ms, (int)row->wait_ms);
+    }
+}
+
 static void check_rows(enum own_cluster own, const struct vote_row *rows, size_t n_rows)
 {
     for (const struct vote_row *row = rows; row < rows + n_rows; row++) {
-        struct seed_vote seeds[SEEDS_MAX];
-        uint64_t ids[SEEDS_MAX];
-        size_t n = strlen(row->seeds);
-        for (size_t i = 0; i < n; i++) {
-            char seed = row->seeds[i];
-            /* A seed that has no vote keeps the IDs of its last one. */
-            ids[i] = seed == 'r' || isalpha(seed) == 0 ? 'a' : (uint64_t)tolower(seed);
-            seeds[i] = (struct seed_vote){.state = state_of(seed),
-                                          .ids = {&ids[i], seed != '_'},
-                                          .has_failed = seed == 'r' || seed == '-',
-                                          .is_foreign = isupper(seed) != 0};
-        }
-        int64_t wait_ms = seed_vote_wait_ms(&seeds[0], seeds, n, own);
-        if (wait_ms != row->wait_ms) {
-            fail_msg("seeds %s: got %d, expected %d", row->seeds, (int)wait_ms, (int)row->wait_ms);
-        }
+        struct votes votes;
+        read_votes(&votes, row->seeds);
+        check_wait(row, seed_vote_wait_ms(&votes.seeds[0], votes.seeds, votes.n, own));
+    }
+}
+
+static void check_doubts(bool had_majority, const struct vote_row *rows, size_t n_rows)
+{
+    for (const struct vote_row *row = rows; row < rows + n_rows; row++) {
+        struct votes votes;
+        read_votes(&votes, row->seeds);
+        check_wait(row, seed_vote_doubt_ms(votes.seeds, votes.n, had_majority));
     }
 }
 
@@ -78,6 +103,12 @@ static void a_new_process_follows_the_majority_of_the_responding_seeds(void **st
         {"aabc", SEED_LOSES},
         {"?aa", SEED_LOSES},
         {"-aa", SEED_LOSES},
+        {"p", 0},
+        {"ap", 0},
+        {"ppa", 0},
+        {"pa", SEED_LOSES},
+        {"pq", SEED_LOSES},
+        {"app", SEED_LOSES},
     };
     check_rows(OWN_CLUSTER_NONE, rows, ARRAY_LENGTH(rows));
 }
@@ -93,12 +124,14 @@ static void a_silent_cluster_is_not_replaced_by_a_minority_that_ran_beside_it(vo
         {"A-", SEED_LOSES},
         {"A--", SEED_LOSES},
         {"aA--", SEED_LOSES},
+        {"p", SEED_LOSES},
+        {"ap-", SEED_RECONNECT_WAIT_MS},
         {"ab-", SEED_LOSES},
     };
     check_rows(OWN_CLUSTER_SILENT, rows, ARRAY_LENGTH(rows));
 }
 
-static void a_failing_cluster_is_replaced_only_by_a_majority_of_several_seeds(void **state)
+static void a_responding_cluster_is_replaced_only_by_a_majority_of_several_seeds(void **state)
 {
     static const struct vote_row rows[] = {
         {"AA", SEED_RECONNECT_WAIT_MS},
@@ -106,16 +139,38 @@ static void a_failing_cluster_is_replaced_only_by_a_majority_of_several_seeds(vo
         {"a", SEED_LOSES},
         {"a-", SEED_LOSES},
         {"a--", SEED_LOSES},
-        {"aa=", SEED_LOSES},
+        {"aa=", SEED_RECONNECT_WAIT_MS},
+        {"a==", SEED_LOSES},
+        {"pp=", SEED_LOSES},
         {"=aa", SEED_LOSES},
     };
-    check_rows(OWN_CLUSTER_PARTIAL, rows, ARRAY_LENGTH(rows));
+    check_rows(OWN_CLUSTER_RESPONDS, rows, ARRAY_LENGTH(rows));
 }
 
-static void a_working_cluster_is_never_replaced(void **state)
+static void a_cluster_is_not_used_while_a_new_process_would_choose_another(void **state)
 {
-    static const struct vote_row rows[] = {{"a", SEED_LOSES}, {"aaa", SEED_LOSES}};
-    check_rows(OWN_CLUSTER_COMPLETE, rows, ARRAY_LENGTH(rows));
+    static const struct vote_row rows[] = {
+        {"a", 0},
+        {"=aa", 0},
+        {"--a", SEED_RECONNECT_WAIT_MS},
+        {"a??", SEED_RECONNECT_WAIT_MS},
+        {"=", SEED_LOSES},
+        {"-", SEED_LOSES},
+        {"p", SEED_LOSES},
+        {"a=", SEED_LOSES},
+        {"a=-", SEED_LOSES},
+        {"a==", SEED_LOSES},
+    };
+    check_doubts(true, rows, ARRAY_LENGTH(rows));
+}
+
+static void a_tie_stops_a_process_whose_cluster_never_had_a_majority(void **state)
+{
+    static const struct vote_row rows[] = {{"a=", SEED_RECONNECT_WAIT_MS},
+                                           {"a=-", SEED_RECONNECT_WAIT_MS},
+                                           {"p=", SEED_LOSES},
+                                           {"a==--", SEED_LOSES}};
+    check_doubts(false, rows, ARRAY_LENGTH(rows));
 }
 
 int main(void)
@@ -123,8 +178,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_new_process_follows_the_majority_of_the_responding_seeds),
         cmocka_unit_test(a_silent_cluster_is_not_replaced_by_a_minority_that_ran_beside_it),
-        cmocka_unit_test(a_failing_cluster_is_replaced_only_by_a_majority_of_several_seeds),
-        cmocka_unit_test(a_working_cluster_is_never_replaced),
+        cmocka_unit_test(a_responding_cluster_is_replaced_only_by_a_majority_of_several_seeds),
+        cmocka_unit_test(a_cluster_is_not_used_while_a_new_process_would_choose_another),
+        cmocka_unit_test(a_tie_stops_a_process_whose_cluster_never_had_a_majority),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
