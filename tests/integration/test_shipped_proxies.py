@@ -341,7 +341,8 @@ def test_nginx_repeats_only_idempotent_requests(site, options):
     statuses = []
     site.start_proxy("nginx", [site.fake_agent(lambda: statuses.pop() if statuses else 200, options.split()) for _ in range(2)], options.split())
     checkpoint = "/elections/default/job/checkpoint"
-    rows = [("PUT", PATH, 502), ("PUT", "/election/job", 502), ("DELETE", PATH, 502), ("DELETE", checkpoint, 502), ("PUT", checkpoint, 200), ("GET", PATH, 200)]
+    rows = [("PUT", PATH, 502), ("PUT", "/election/job", 502), ("DELETE", PATH, 502), ("DELETE", checkpoint, 502), ("PUT", checkpoint, 200), ("GET", PATH, 200),
+            ("PUT", "/election/default/a%2F..%2F..%2F..%2Felection%2F..%2Fb", 502), ("PUT", "/elections/default/election/checkpoint", 200)]
     for prefix in {"", "/elections-ui" if "prefix" in options else ""}:
         for method, path, status in rows:
             assert site.request(method, prefix + path, {}).ok  # leaves an idle connection
