@@ -2,6 +2,7 @@
 import json
 import pathlib
 import re
+import time
 import types
 
 import pytest
@@ -47,15 +48,20 @@ def check_list_has_the_leases_of(first: Agent, second: Agent) -> None:
 
 
 class LossyLink(FaultyLink):
-    """Loses the events of the grants in the kind `lost`. It can also fail the lists of tokens."""
+    """Loses the events of the grants in the kind `lost`. It can also fail or reject the lists of tokens."""
 
     def __init__(self, agent: Agent) -> None:
-        self.fails_lists = False
+        self.fails_lists = self.rejects_lists = False
+        self.listed_at = 0.0
         super().__init__(types.SimpleNamespace(port=agent.http_port))
 
     def relay(self, data: bytes, source: object, sink: object) -> None:
-        if self.fails_lists and data.startswith(b"GET /fencing-tokens"):
+        if is_list := data.startswith(b"GET /fencing-tokens"):
+            self.listed_at = time.monotonic()
+        if is_list and self.fails_lists:
             self.disconnect(source, sink)
+        elif is_list and self.rejects_lists:
+            source.sendall(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
         else:
             sink.sendall(re.sub(rb'data: ?\{.*"kind":"lost".*', lambda event: event[0].replace(b'"elected"', b'"ignored"'), data))
 
@@ -158,6 +164,25 @@ def test_status_0_requires_the_last_list(lossy: tuple[Agent, LossyLink], start: 
     shows(command, "warning: cannot check for newly deployed work")
     link.fails_lists = not recovers
     assert command.ended(60) == (0 if recovers else WORK_RAN), command.output
+
+
+@pytest.mark.timed
+@pytest.mark.thorough
+def test_the_last_list_follows_the_wait_for_events(lossy: tuple[Agent, LossyLink], start: Start) -> None:  # noqa: F811
+    """On Kubernetes, a list that overtakes the watch has no name for the command's own leases, which then count as work."""
+    link = lossy[1]
+    command = shows(pause_all(start, "--host", f"127.0.0.1:{link.port}", *MIGRATE), "migrating")
+    ended_at = time.monotonic()
+    assert finish(command) == 0 and link.listed_at > ended_at + 1.4, command.output
+
+
+@pytest.mark.timed
+@pytest.mark.thorough
+def test_a_proxy_that_rejects_the_list_causes_a_warning(lossy: tuple[Agent, LossyLink], start: Start) -> None:  # noqa: F811
+    link = lossy[1]
+    link.rejects_lists = True
+    command = shows(pause_all(start, "--host", f"127.0.0.1:{link.port}", *MIGRATE), "migrating")
+    assert finish(command) == 0 and command.output.count("a proxy rejects GET /fencing-tokens") == 1, command.output
 
 
 @pytest.mark.timed

@@ -32,8 +32,18 @@ bool pause_tokens_read(struct ctl_session *session, const char *kind, struct mon
         (void)pause_rows_add(*out, row);
     }
     json_decref(rows);
+    const struct ctl_response *response = &session->response;
+    bool is_refused_by_proxy =
+        (response->status == 401 || response->status == 403 || response->status == 405) &&
+        response_text(response, "code")[0] == '\0';
+    if (is_refused_by_proxy) {
+        pause_report("warning: a proxy rejects GET /fencing-tokens (HTTP %d), so brief work on PostgreSQL or "
+                     "Kubernetes can go unreported; allow that path",
+                     response->status);
+    }
     /* An agent of an earlier release lacks the route. */
-    return *out != NULL || session->response.result == EA_NOT_ENABLED || session->response.status == 404;
+    return *out != NULL || response->result == EA_NOT_ENABLED || response->status == 404 ||
+           is_refused_by_proxy;
 }
 
 int pause_tokens_count_leases(const json_t *earlier, const json_t *row)
