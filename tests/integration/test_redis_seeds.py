@@ -168,6 +168,18 @@ def test_a_running_process_does_not_follow_one_seed(agents, servers, managed, cl
     assert stranger.call("KEYS", "*") == []
 
 
+def test_a_running_process_uses_neither_cluster_while_only_one_of_three_seeds_is_its_own(agents, servers, managed, clock):  # noqa: F811
+    (node,), (stranger,) = make_cluster(servers, 1), make_cluster(servers, 1)
+    seeds = [managed(Seed(node)) for _ in range(2)]
+    agent = agents(**on_clusters([[*seeds, node]], **PATIENT)).start()
+    clock.advance(2)  # One seed is enough for the agent to be ready.
+    for seed in seeds:
+        seed.lead_to(stranger)
+    clock.wait_for(lambda: says(agent, DOUBTED), "the warning")
+    clock.advance(15)
+    assert not agent.ready() and stranger.call("KEYS", "*") == []
+
+
 def test_a_process_that_started_with_a_minority_of_its_seeds_stops_at_a_tie(agents, servers, managed, clock):  # noqa: F811
     (node,), (stranger,) = make_cluster(servers, 1), make_cluster(servers, 1)
     seed = managed(Seed(None))

@@ -80,7 +80,8 @@ static bool update_vote(struct cluster_membership *membership, const struct seed
     for (size_t i = 0; i < membership->n_seeds; i++) {
         const struct seed_vote *seed = &membership->votes[i];
         struct mono *since = &membership->wins_since[i];
-        int64_t wait_ms = seed_vote_wait_ms(seed, membership->votes, membership->n_seeds, own);
+        int64_t wait_ms =
+            seed_vote_wait_ms(seed, membership->votes, membership->n_seeds, own, membership->had_majority);
         if (wait_ms == SEED_LOSES) {
             *since = MONO_NEVER;
             continue;
@@ -215,8 +216,8 @@ static void note_member(struct cluster_peer *peer)
     if (membership->is_doubted) {
         peer->is_member = false;
         peer->is_rejected = true;
-        conn_reject(peer->conn, "the seeds no longer lead to this Redis Cluster; correct redis.urls, or stop "
-                                "all its servers if you have replaced it");
+        conn_reject(peer->conn, "the seeds no longer lead to this Redis Cluster; correct them, or restart "
+                                "this process to follow them");
     }
 }
 

@@ -44,7 +44,7 @@ static int64_t wait_for_other_seeds_ms(const struct seed_vote *seed, const struc
 }
 
 int64_t seed_vote_wait_ms(const struct seed_vote *seed, const struct seed_vote *seeds, size_t n,
-                          enum own_cluster own)
+                          enum own_cluster own, bool had_majority)
 {
     if (seed->state != SEED_OTHER) {
         return SEED_LOSES;
@@ -57,8 +57,10 @@ int64_t seed_vote_wait_ms(const struct seed_vote *seed, const struct seed_vote *
     if (own == OWN_CLUSTER_NONE) {
         return has_majority ? 0 : wait_for_other_seeds_ms(seed, &counts);
     }
-    /* A single seed may be the former address of one of the cluster's own servers. */
-    bool replaces = own == OWN_CLUSTER_SILENT ? has_majority || !counts.has_foreign : has_majority && n > 1;
+    /* A single seed may be the former address of a server. Other processes may follow a seed that is still ours. */
+    bool replaces = own == OWN_CLUSTER_SILENT
+                        ? has_majority || !counts.has_foreign
+                        : has_majority && n > 1 && (counts.weight_own == 0 || !had_majority);
     return replaces && !seed->is_partial ? SEED_RECONNECT_WAIT_MS : SEED_LOSES;
 }
 

@@ -35,13 +35,13 @@ enum own_cluster {
 
 /*
  * Returns how long the cluster of `seed`, one of `seeds`, must keep winning the vote before the process uses it, or
- * SEED_LOSES.
+ * SEED_LOSES. `had_majority` is true if more than half of the seeds have led to the cluster in use.
  */
 int64_t seed_vote_wait_ms(const struct seed_vote *seed, const struct seed_vote *seeds, size_t n,
-                          enum own_cluster own);
+                          enum own_cluster own, bool had_majority);
 
 /*
  * Returns how long these votes must last before the process stops using its cluster, because other processes may use
- * another one, or SEED_LOSES. `had_majority` is true if more than half of the seeds have led to the cluster in use.
+ * another one, or SEED_LOSES.
  */
 int64_t seed_vote_doubt_ms(const struct seed_vote *seeds, size_t n, bool had_majority);

@@ -61,12 +61,12 @@ static void check_wait(const struct vote_row *row, int64_t wait_ms)
     }
 }
 
-static void check_rows(enum own_cluster own, const struct vote_row *rows, size_t n_rows)
+static void check_rows(enum own_cluster own, bool had_majority, const struct vote_row *rows, size_t n_rows)
 {
     for (const struct vote_row *row = rows; row < rows + n_rows; row++) {
         struct votes votes;
         read_votes(&votes, row->seeds);
-        check_wait(row, seed_vote_wait_ms(&votes.seeds[0], votes.seeds, votes.n, own));
+        check_wait(row, seed_vote_wait_ms(&votes.seeds[0], votes.seeds, votes.n, own, had_majority));
     }
 }
 
@@ -110,7 +110,7 @@ static void a_new_process_follows_the_majority_of_the_responding_seeds(void **st
         {"pq", SEED_LOSES},
         {"app", SEED_LOSES},
     };
-    check_rows(OWN_CLUSTER_NONE, rows, ARRAY_LENGTH(rows));
+    check_rows(OWN_CLUSTER_NONE, false, rows, ARRAY_LENGTH(rows));
 }
 
 static void a_silent_cluster_is_not_replaced_by_a_minority_that_ran_beside_it(void **state)
@@ -128,7 +128,7 @@ static void a_silent_cluster_is_not_replaced_by_a_minority_that_ran_beside_it(vo
         {"ap-", SEED_RECONNECT_WAIT_MS},
         {"ab-", SEED_LOSES},
     };
-    check_rows(OWN_CLUSTER_SILENT, rows, ARRAY_LENGTH(rows));
+    check_rows(OWN_CLUSTER_SILENT, true, rows, ARRAY_LENGTH(rows));
 }
 
 static void a_responding_cluster_is_replaced_only_by_a_majority_of_several_seeds(void **state)
@@ -139,12 +139,13 @@ static void a_responding_cluster_is_replaced_only_by_a_majority_of_several_seeds
         {"a", SEED_LOSES},
         {"a-", SEED_LOSES},
         {"a--", SEED_LOSES},
-        {"aa=", SEED_RECONNECT_WAIT_MS},
+        {"aa=", SEED_LOSES},
         {"a==", SEED_LOSES},
         {"pp=", SEED_LOSES},
         {"=aa", SEED_LOSES},
     };
-    check_rows(OWN_CLUSTER_RESPONDS, rows, ARRAY_LENGTH(rows));
+    check_rows(OWN_CLUSTER_RESPONDS, true, rows, ARRAY_LENGTH(rows));
+    check_rows(OWN_CLUSTER_RESPONDS, false, &(struct vote_row){"aa=", SEED_RECONNECT_WAIT_MS}, 1);
 }
 
 static void a_cluster_is_not_used_while_a_new_process_would_choose_another(void **state)
