@@ -76,7 +76,7 @@ def test_a_runner_takes_its_job_back_after_a_handover_without_a_drain(bare_rig: 
     agent, successors = bare_rig.agent, {"canceled": ("electctl/jobs.host.1", TERM), "overtaken": ("b", 600000)}
     leases = hang_in(bare_rig, start, *successors)
     for job, (leader, term) in successors.items():
-        assert agent.json("PUT", f"/election/default/{job}", {"leader": leader, "term": term})[0] == 200
+        assert agent.json("PUT", f"/election/default/{job}", {"leader": leader, "term": term, "token": leases[job]["token"]})[0] == 200
     wait_for(lambda: sent(bare_rig.proxy, "POST", "overtaken") > 2, "the runner to lose campaigns", 60)
     revoke(agent, "overtaken")
     wait_for(lambda: all(is_taken_back(bare_rig, job, first) for job, first in leases.items()), "new leases", 60)

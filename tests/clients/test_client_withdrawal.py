@@ -26,7 +26,7 @@ def test_close_withdraws_a_waiting_campaign(rig, options):
     wait_for(lambda: len(rig.proxy.sent("POST")) > 1 and waiting(rig.agent) == 1, "the candidate to wait")
     rig.rival_resigns()
     candidate.expect("started")
-    assert rig.agent.json("PUT", PATH, {"leader": "rival", "term": 600000})[0] == 200
+    assert rig.agent.json("PUT", PATH, {"leader": "rival", "term": 600000, "token": rig.lease()["token"]})[0] == 200
     candidate.advance(250000)
     wait_for(lambda: waiting(rig.agent) == 1, "the candidate to wait again")
     candidate.close()

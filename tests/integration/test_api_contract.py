@@ -66,7 +66,7 @@ def test_a_generated_client_can_call_every_operation(agent):
             connection.request(verb, path.format(**values), example and json.dumps(example).replace("1790000000000001", token),
                                {"Accept": "application/json" if "application/json" in types else types[0]})
             response = connection.getresponse()
-        assert response.status == (501 if path.startswith("/kube/") else 200), operation["operationId"]
+        assert response.status == (501 if path.startswith(("/kube/", "/fencing-tokens")) else 200), operation["operationId"]
         assert path.startswith("/web/") or response.headers.get_content_type() in operation["responses"]["200"]["content"], operation["operationId"]
 
 

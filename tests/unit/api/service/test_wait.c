@@ -342,6 +342,7 @@ static void who_is_named_by_a_handover_waits_for_no_lock_delay(void **state)
     fixture_decide(request, EA_OK);
     struct fake_exchange *moves =
         rest_call(fx, HTTP_METHOD_PUT, "/election/default/e", "{\"leader\":\"b\",\"term\":5000}");
+    decide(fx, asked(fx, OP_GET, "b"), "", 0, 0); /* for the default drain */
     decide(fx, asked(fx, OP_GET, "b"), "", 0, 0);
     request = asked(fx, OP_CAMPAIGN, "b");
     assert_true(request->by_handover);
@@ -362,6 +363,7 @@ static struct fake_exchange *offer_lease_to_b(struct fixture *fx)
     decide(fx, asked(fx, OP_CAMPAIGN, "b"), "x", 1, 9000);
     struct fake_exchange *handover =
         rest_call(fx, HTTP_METHOD_PUT, "/election/default/e", "{\"leader\":\"b\",\"term\":10000}");
+    decide(fx, asked(fx, OP_GET, "b"), "x", 1, 9000); /* for the default drain */
     struct election_request *read = asked(fx, OP_GET, "b");
     read->lease = (struct election_lease){
         .leader = STR("x"), .token = 1, .expires = mono_add_ms(loop_now(fx->loop), 9000)};
