@@ -59,6 +59,11 @@ int pause_child_take_signal(void)
     return atomic_exchange(&pending, 0);
 }
 
+bool pause_child_has_signal(void)
+{
+    return atomic_load(&pending) != 0;
+}
+
 static _Noreturn void execute(char *const *argv, char *const *env, const sigset_t *mask)
 {
     static const char message[] = "electctl: cannot execute the command; check its interpreter\n";

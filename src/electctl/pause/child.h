@@ -16,6 +16,7 @@ void pause_child_catch_signals(void);
 
 /* Returns the signal that has arrived while no command was running, or 0, and forgets it. */
 int pause_child_take_signal(void);
+bool pause_child_has_signal(void);
 
 /*
  * Starts the command, and forwards signals to it from then on. `variable` is NAME=VALUE for its environment. Returns

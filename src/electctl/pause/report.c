@@ -30,7 +30,8 @@ void pause_report(const char *format, ...)
 
 const char *pause_cause(const struct ctl_response *response)
 {
-    return response->err != EA_OK ? response->error.text : response_text(response, "message");
+    const char *cause = response->err != EA_OK ? response->error.text : response_text(response, "message");
+    return cause[0] != '\0' ? cause : "the response is not from an election agent";
 }
 
 static void add_name(const char *kind, struct str name, struct buf *out)
