@@ -2,6 +2,7 @@
 import json
 import pathlib
 import re
+import signal
 import time
 import types
 
@@ -53,11 +54,13 @@ class LossyLink(FaultyLink):
     def __init__(self, agent: Agent) -> None:
         self.fails_lists = self.rejects_lists = False
         self.listed_at = 0.0
+        self.n_lists = 0
         super().__init__(types.SimpleNamespace(port=agent.http_port))
 
     def relay(self, data: bytes, source: object, sink: object) -> None:
         if is_list := data.startswith(b"GET /fencing-tokens"):
             self.listed_at = time.monotonic()
+            self.n_lists += 1
         if is_list and self.fails_lists:
             self.disconnect(source, sink)
         elif is_list and self.rejects_lists:
@@ -164,6 +167,18 @@ def test_status_0_requires_the_last_list(lossy: tuple[Agent, LossyLink], start: 
     shows(command, "warning: cannot check for newly deployed work")
     link.fails_lists = not recovers
     assert command.ended(60) == (0 if recovers else WORK_RAN), command.output
+
+
+@pytest.mark.timed
+@pytest.mark.thorough
+def test_a_signal_reduces_the_attempts_at_the_last_list(lossy: tuple[Agent, LossyLink], start: Start) -> None:  # noqa: F811
+    link = lossy[1]
+    command = shows(pause_all(start, "--host", f"127.0.0.1:{link.port}", *MIGRATE), "migrating")
+    link.fails_lists = True
+    command.write_line(0)
+    shows(command, "warning: cannot check for newly deployed work")
+    command.signal(signal.SIGTERM)
+    assert command.ended(60) == WORK_RAN and link.n_lists < 16, command.output
 
 
 @pytest.mark.timed
