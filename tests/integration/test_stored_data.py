@@ -32,9 +32,17 @@ def recorded_part(value, recorded):
 
 
 def check_responses(clock, agent, recording):
-    for path, recorded in recording["responses"].items():
-        response = clock.wait_for(lambda: (result := clock.call(agent.json, "GET", path))[0] != 412 and result, path)[1]
+    def is_confirmed(path, recorded):
+        began = clock.monotonic()
+        status, response = clock.call(agent.json, "GET", path)
+        # The clock advances during the call, and Redis's history is omitted after 1 s.
+        if status == 412 or (clock.monotonic() - began >= 1 and recorded_part(response, recorded) != recorded):
+            return False
         assert recorded_part(response, recorded) == recorded, path
+        return True
+
+    for path, recorded in recording["responses"].items():
+        clock.wait_for(lambda: is_confirmed(path, recorded), f"the recorded response to {path}")
     if recording["jobs"]:
         jobs = clock.wait_for(lambda: clock.call(agent.json, "GET", "/jobs")[1].get("jobs"), "the jobs")
         assert [recorded_part(*pair) for pair in zip(jobs, recording["jobs"], strict=True)] == recording["jobs"]
