@@ -22,7 +22,7 @@ import common  # before the harness, which it finds
 from harness.postgres import Postgres
 from harness.program import BUILD
 
-LIMITS_S = {"import": 30, "export": 30, "jobs": 30, "pause": 5}
+LIMITS_S: dict[str, float] = {"import": 30, "export": 30, "jobs": 30, "pause": 5}
 POSTGRESQL_PAUSE_LIMIT_S = 5.5  # The pause also lists the fencing tokens twice.
 CASES = [("postgresql", "--store"), ("postgresql", "--host"), ("redis", "--store"), ("redis", "--host"), ("embedded", "--host")]
 
