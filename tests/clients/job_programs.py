@@ -15,8 +15,19 @@ exit handler that fails if the watchdog has to end the process. Its words are se
 beginning with `ready`. SIGTERM closes the jobs and the election, and it then exits.
 
     add JOB ACTION ATTEMPTS TIMEOUT SCHEDULE    0 selects a default: added, or error {message}. Each call prints started {job, at, token,
-                                                last_success}, with times in seconds or null. If ACTION returns while the lease is valid,
-                                                it then prints completed {job, at}. after_run first prints after_run
+                                                last_success, attempt, action}, with times in seconds or null. `attempt` can be missing if
+                                                the function has no lease. If ACTION returns while the lease is valid, it then prints
+                                                completed {job, at}. after_run first prints after_run
+    put JOB ACTION ATTEMPTS TIMEOUT SCHEDULE    like `add`
+    overdue DURATION                            the overdue_after of later calls of `add` and `put`, or 0 for the default
+    remove JOB                                  removed
+    trigger JOB TIMEOUT                         in the background: triggered {error, message}. `error` is null, "config", "auth",
+                                                "unavailable" or "other". A TIMEOUT of 0 selects the default
+    try ACTION TIMEOUT                          call try_run on the election "work" in the background. The work prints trying {token}, and
+                                                performs ACTION. Then tried {ran, error, message}, as for `trigger`; `ran` matters only
+                                                without an error. After a TIMEOUT other than 0, the caller cancels the call in the
+                                                language's usual way, which Python's threads do not have
+    close_election                              close the election in the background: election_closed
     supervise                                   supervising
     status                                      status {running, store_reached, jobs: {JOB: {next_time, last_error}}}, with the time in
                                                 seconds, and a message or null
@@ -41,6 +52,8 @@ A function named `perform` carries out the actions, and the tests look for it in
     block_log               block the library's log handler, and then act like `read`. In Node.js, the handler throws instead
     checkpoint              write a checkpoint, and fail unless that is rejected
     close                   close the jobs, and return
+    write                   write the checkpoint "mine" (only for `try`)
+    leave                   remove the job "report", add the job "successor" with the action `return` and "@every 1s", and return
 
 Two more actions are only for jobs. Both wait for `open` in short sleeps, and then print completed without checking the lease.
 
@@ -126,6 +139,22 @@ class Replica(sdk.Adapter):
     def add(self, job, schedule, action="return", attempts=0, timeout=0):
         self.ask(f"add {job} {action} {attempts} {timeout} {schedule}", "added")
         return self
+
+    def put(self, job, schedule, action="return", attempts=0, timeout=0):
+        self.ask(f"put {job} {action} {attempts} {timeout} {schedule}", "added")
+        return self
+
+    def remove(self, job="report"):
+        self.ask(f"remove {job}", "removed")
+        return self
+
+    def trigger(self, job="report", timeout=0):
+        return self.ask(f"trigger {job} {timeout}", "triggered")
+
+    def try_run(self, action="return", timeout=0):
+        """Returns whether the work ran, or else the kind of error."""
+        tried = self.ask(f"try {action} {timeout}", "tried")
+        return tried["error"] or tried["ran"]
 
     def supervise(self):
         self.ask("supervise", "supervising")

@@ -61,7 +61,6 @@ def test_local_runs_jobs_and_add_rejects_invalid_ones(start):
                              ("other return -1 0 @daily", "attempts"), ("other return 0 -1 @daily", "timeout")):
         assert cause in replica.ask(f"add {arguments}", "error")["message"]
     replica.supervise()
-    assert "already running" in replica.ask("add other return 0 0 @daily", "error")["message"]
     replica.wait_for(lambda: len(replica.times("completed")) >= 2 and last_error(replica, "broken"), "two runs, and one of the other job")
     times = completions([replica])
     runs = [run for run in replica.all("started") if run["job"] == "report"]
@@ -430,7 +429,7 @@ def test_the_result_is_written_again_after_an_outage(bare_rig, start):
 
 @thorough
 @every_language
-def test_forget_allows_new_attempts_but_does_not_repeat_a_success(bare_rig, start):
+def test_a_job_that_returns_after_forget_repeats_neither_a_failure_nor_a_success(bare_rig, start):
     agent, slot = bare_rig.agent, owed(bare_rig.agent, "report", "done")
     broken = start("a").add("report", slot.schedule, "fail", attempts=1).add("done", slot.schedule).supervise()
     has_result(agent, "failed")
@@ -439,8 +438,9 @@ def test_forget_allows_new_attempts_but_does_not_repeat_a_success(bare_rig, star
     for job in "report", "done":
         assert Electctl(agent).run("jobs", "forget", job)[0] == 0
     fixed = start("a").add("done", slot.schedule).add("report", slot.schedule, attempts=1).supervise()
-    has_result(agent, "succeeded", 0, 1)
-    assert completions([fixed]) == [slot.at] and completions([fixed], "done") == []
+    wait_for(lambda: len(listed(agent)) == 2, "the jobs to be listed again")
+    assert [Electctl(agent).run("jobs", "run", job)[0] for job in ("report", "done")] == [0, 0]
+    assert all(at > slot.at for job in ("report", "done") for at in completions([fixed], job))
 
 
 @every_language

@@ -1,4 +1,5 @@
 import asyncio
+from collections.abc import Callable
 from functools import partial
 from queue import Queue
 from unittest.mock import patch
@@ -18,11 +19,13 @@ def test_a_value_is_checked_before_it_is_sent() -> None:
         value = row["text"] * row["times"]
         if row["cut"]:
             value = value.encode("utf-16")[:-2].decode("utf-16", "surrogatepass")
-        if row["error"]:
-            with pytest.raises(ConfigError, match=row["error"]):
-                require_checkpoint(value, row["local"])
-        else:
-            require_checkpoint(value, row["local"])
+        checks: list[Callable[[str], None]] = [partial(require_checkpoint, local=row["local"])]
+        for check in checks if row["local"] else [*checks, Lease(1).write_checkpoint]:
+            if row["error"]:
+                with pytest.raises(ConfigError, match=row["error"]):
+                    check(value)
+            else:
+                check(value)
 
 
 def test_sequence_numbers_increase_whatever_the_clock_does() -> None:
@@ -86,7 +89,11 @@ def test_the_last_valid_value_wins_in_each_event_loop() -> None:
             assert lease.read_checkpoint() == last
 
 
-def test_a_constructed_lease_keeps_the_last_value_exactly() -> None:
+def test_a_constructed_lease_keeps_the_last_valid_value() -> None:
     lease = Lease(1)
     asyncio.run(write_all(lease, *map(str, range(200)), "\0\ud83d"))
-    assert lease.read_checkpoint() == "\0\ud83d"
+    assert lease.read_checkpoint() == "199"
+
+
+def test_a_constructed_lease_has_an_attempt() -> None:
+    assert (Lease(1).attempt, Lease(1, attempt=7).attempt) == (1, 7)

@@ -5,16 +5,18 @@ A time such as "@2 02:00:00" is on that day of March 2025, in UTC.
 With "leader", the decision is made under the lease. "disrupted" reports a failed request.
 "finished" ends the last run with the error in "message", over the run's own record unless the step
 has one. It is null if nothing may be stored. "replaced" is whether the record replaces that run.
+"change" replaces some of the job's rules, as put() does. "retired" and "requested" are what
+remove() and trigger() write, or null for nothing. "refused" is the error of trigger(). A case with
+"was_removed" adds a job that this process has removed.
 
 Each decision is repeated after a restart, which must not change whether a registered job runs.
-"needs_memory" marks the exceptions, which follow a wrong clock, lost data or a schedule change.
+"needs_memory" marks the exceptions, which follow a wrong clock, lost data or a changed job.
 """
 
 import json
 import os
 import random
 import re
-from functools import partial
 from typing import Any
 
 import pytest
@@ -23,6 +25,8 @@ from vectors import load, milliseconds
 from election_agent import ElectionError
 from election_agent._job_plan import Outcome, Plan, Register, Run, Wait
 from election_agent._job_record import format_record, parse_record
+from election_agent._job_removal import retired
+from election_agent._job_trigger import requested
 from election_agent._schedule import Schedule
 
 TABLE = json.loads(
@@ -44,9 +48,14 @@ def parse(value: Any) -> Any:
 
 @pytest.mark.parametrize("title", TABLE["cases"])
 def test_decisions(title: str) -> None:
-    case: Any = {"schedule": "0 2 * * *", "host": "a", "attempts": 7, **TABLE["cases"][title]}
-    start = partial(Plan, Schedule(case["schedule"]), case["host"], case["attempts"])
-    plan = start(milliseconds(case["added"]))
+    case: Any = {"schedule": "0 2 * * *", "host": "a", "attempts": 7, "overdue_after_ms": 0}
+    case |= TABLE["cases"][title]
+
+    def start(now: int, was_removed: bool = False) -> Plan:
+        rules = (case["host"], case["attempts"], now, case["overdue_after_ms"])
+        return Plan(Schedule(case["schedule"]), *rules, was_removed=was_removed)
+
+    plan = start(milliseconds(case["added"]), "was_removed" in case)
     stored = run = None
     for step in case["steps"]:
         now = milliseconds(step["now"])
@@ -60,6 +69,16 @@ def test_decisions(title: str) -> None:
                 assert differs == ("needs_memory" in step), step
         if "disrupted" in step:
             plan.disrupted(now)
+        elif "change" in step:
+            case |= step["change"]
+            plan.change(Schedule(case["schedule"]), case["attempts"], case["overdue_after_ms"], now)
+        elif "refused" in step:
+            with pytest.raises(ElectionError, match=re.escape(step["refused"])):
+                requested(parse(stored), now)
+        elif key := next(iter(step.keys() & {"retired", "requested"}), None):
+            written = retired(parse(stored)) if key == "retired" else requested(parse(stored), now)
+            assert (written and json.loads(format_record(written))) == record(step[key]), step
+            stored = record(step[key]) or stored
         elif "pause" in step:
             assert plan.pause(now) == step["pause"], step
         elif "error" in step:

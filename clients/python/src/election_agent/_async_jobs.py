@@ -8,7 +8,7 @@ from contextvars import ContextVar
 
 from ._asyncio import _Bridge, _Call
 from ._job_call import Executor, reject_deferred
-from ._jobs import BaseJobs
+from ._jobs import TRIGGER_TIMEOUT, BaseJobs
 from ._lease import Lease
 from ._timing import Flag
 
@@ -37,6 +37,14 @@ class AsyncJobs(BaseJobs):
         """Like supervise(), but returns only after close(). Canceling it closes the jobs."""
         self._launch()
         await self._join()
+
+    async def trigger(self, name: str, timeout: float = TRIGGER_TIMEOUT) -> None:  # noqa: ASYNC109
+        """Request a run now, as Jobs.trigger() does."""
+        cancel = Flag()
+        try:
+            await asyncio.to_thread(self._trigger, name, timeout, cancel)
+        finally:
+            cancel.set()
 
     async def close(self, timeout: float | None = None) -> None:  # noqa: ASYNC109
         """Start no new run, and wait for the current runs without canceling them.

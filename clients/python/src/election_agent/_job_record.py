@@ -17,6 +17,7 @@ from ._schedule import EPOCH
 
 T = TypeVar("T")
 
+RUNNER = "service"
 HOST_BYTES = 64
 _CANDIDATE_BYTES = 240
 _ERROR_BYTES, _SHORT_ERROR_BYTES = 120, 40
@@ -66,7 +67,7 @@ class Record:
     max_attempts: int = 0  # for readers: the limit, if `attempt` has reached it
     last_failure: Attempt | None = None  # before `attempt`, and only while that has not failed
     history: str = ""  # a letter for each time that ran before that of `attempt`
-    forgotten: bool = False  # only read, so every write clears it
+    forgotten: bool = False  # retired, so lists and alerts omit the job
 
 
 def parse_record(text: str) -> Record:
@@ -168,6 +169,7 @@ def _to_json(record: Record) -> str:
     job = {
         "schedule": record.schedule,
         "due_at": format_time(record.due_at),
+        "forgotten": record.forgotten,
         "runner": record.runner,
         "next_at": record.next_at and format_time(record.next_at),
         "requested_at": record.requested_at and format_time(record.requested_at),

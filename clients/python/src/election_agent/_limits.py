@@ -50,6 +50,8 @@ def check_text(config: Config, option: str, text: str) -> bool:
 
 def require_checkpoint(value: str, local: bool) -> None:
     """Reject what an agent would not store, so that it fails no write that it is merged with."""
+    if not isinstance(value, str):
+        raise TypeError(f"value: must be a string, got {type(value).__name__}")
     if not 1 <= (size := _size(value)) <= _MAX_CHECKPOINT_BYTES:
         raise ConfigError(f"value: must be between 1 and {_MAX_CHECKPOINT_BYTES} bytes, got {size}")
     if not local and _NOT_IN_TEXT.search(value):

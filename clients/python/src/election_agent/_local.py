@@ -71,7 +71,7 @@ class _Store:
             lease = {"leader": body["candidate"], "metadata": body["metadata"]}
             lease.update(token=self._token, term=body["term"], renewed=Stopwatch())
             self._leases[election] = lease
-            return {**lease, "elected": True}
+            return {**lease, "elected": True, "expires_in": body["term"]}
         if method == "GET" and is_checkpoint:
             if election in self._checkpoints:
                 return {"value": self._checkpoints[election]}

@@ -3,6 +3,7 @@ import asyncio
 import atexit
 import contextlib
 import ctypes
+import functools
 import json
 import logging
 import os
@@ -13,7 +14,7 @@ import sys
 import threading
 import time
 
-from election_agent import AsyncElection, AsyncJobs, ConfigError, Election, Jobs, Lease
+from election_agent import AsyncElection, AsyncJobs, AuthError, ConfigError, Election, Jobs, Lease, UnavailableError
 
 OPTIONS = dict(argument.split("=", 1) for argument in sys.argv[1:])
 ASYNC = "asyncio" in OPTIONS
@@ -51,6 +52,11 @@ def perform(action, lease):
         sys.exit("out of paper")
     if action == "close":
         call(jobs.close)
+    if action == "write":
+        lease.write_checkpoint("mine")
+    if action == "leave":
+        jobs.remove("report")
+        jobs.add("successor", "@every 1s", job_function("successor", "return"))
     while action == "gate" and not opened.is_set() and not lease.wait(0.02):
         pass
     if action == "deaf":
@@ -83,7 +89,7 @@ async def perform_async(action, lease):
 def job_function(job, action):
     def started(lease, at):
         token, last = None if action in ("unaware", "ignores") else lease.fencing_token, lease.last_success
-        emit("started", job=job, at=at.timestamp(), token=token, last_success=last and last.timestamp())
+        emit("started", job=job, at=at.timestamp(), token=token, last_success=last and last.timestamp(), attempt=lease.attempt, action=action)
 
     def unchecked(lease, at):
         started(lease, at)
@@ -175,16 +181,53 @@ def close(*timeout):
     emit("closed")
 
 
-def add(job, action, attempts, timeout, *schedule):
-    options = {"attempts": int(attempts), "timeout": seconds(timeout)}
+def define(method, job, action, attempts, timeout, *schedule):
+    options = {"attempts": int(attempts), "timeout": seconds(timeout), "overdue_after": seconds(OPTIONS.get("overdue", 0))}
     options = {key: value for key, value in options.items() if value}
     if ASYNC and action == "ignores":
         options["cancelable"] = False
     try:
-        jobs.add(job, " ".join(schedule), job_function(job, action), **options)
+        getattr(jobs, method)(job, " ".join(schedule), job_function(job, action), **options)
         emit("added")
     except (ConfigError, RuntimeError) as error:
         emit("error", message=str(error))
+
+
+def remove(job):
+    jobs.remove(job)
+    emit("removed")
+
+
+def report(event, function, *arguments):
+    try:
+        emit(event, ran=call(function, *arguments), error=None)
+    except Exception as error:
+        kind = {ConfigError: "config", AuthError: "auth", UnavailableError: "unavailable"}.get(type(error), "other")
+        emit(event, error=kind, message=str(error))
+
+
+def trigger(job, timeout):
+    in_background(report, "triggered", jobs.trigger, job, *filter(None, [seconds(timeout)]))
+
+
+def try_run(action, timeout):
+    def plain(lease):
+        emit("trying", token=lease.fencing_token)
+        perform(action, lease)
+
+    async def coroutine(lease):
+        emit("trying", token=lease.fencing_token)
+        await perform_async(action, lease)
+
+    def start():
+        return asyncio.wait_for(election.try_run(coroutine), seconds(timeout) or None) if ASYNC else election.try_run(plain)
+
+    in_background(report, "tried", start)
+
+
+def close_election():
+    call(election.close)
+    emit("election_closed")
 
 
 def supervise():
@@ -204,7 +247,13 @@ def stall(milliseconds: str) -> None:
 
 
 COMMANDS = {
-    "add": add,
+    "add": functools.partial(define, "add"),
+    "put": functools.partial(define, "put"),
+    "overdue": lambda milliseconds: OPTIONS.update(overdue=milliseconds),
+    "remove": remove,
+    "trigger": trigger,
+    "try": try_run,
+    "close_election": lambda: in_background(close_election),
     "supervise": supervise,
     "status": status,
     "close": lambda *timeout: in_background(close, *timeout),
