@@ -13,6 +13,11 @@ The measurements run side by side, each with its own PostgreSQL servers, and tak
   daily     commits of 20 daily jobs between their runs
   minutely  commits of 20 jobs that run every minute, with four workers per replica
 
+These two follow one at a time, with one process of each library, and take about 17 minutes:
+
+  scale     cost of a `put`, an idle minute and a time at which all jobs are due, with 300 and 3,000 jobs
+  lock      requests, time and CPU time of `try_run`, through a shared agent
+
 Measure the times and `minutely` on an idle machine. Under load, more processes campaign for each run, and a lost campaign can cost a commit.
 """
 import argparse
@@ -36,6 +41,7 @@ from common import BUILD, ROOT, print_table, wait_for
 from harness import sdk
 from harness.postgres import PgBouncer, Postgres
 from harness.replicas import Replica, Replicas
+from jobs_scale import LIBRARIES, Row, lock, scale
 
 TERM_S = 15
 FAULT_INTERVAL_S = 15
@@ -48,8 +54,6 @@ SURVIVABLE_OUTAGE_S = TERM_S / 2
 OUTAGE_S = 20
 LONG_RUN_S = 75  # outlasts the outage, PgBouncer's server_login_retry and a hold-off
 COMMITS_OF_WORK = 2  # that a run makes in the table `runs`
-
-Row = tuple[str, str, str]  # what was measured, the result and the target
 
 
 @dataclasses.dataclass
@@ -308,7 +312,7 @@ def minutely(options: argparse.Namespace) -> list[Row]:
 
 
 def main() -> None:
-    measurements = {measure.__name__: measure for measure in (faults, outage, pooled, delay, takeover, request, memory, daily, minutely)}
+    measurements = {measure.__name__: measure for measure in (faults, outage, pooled, delay, takeover, request, memory, daily, minutely, scale, lock)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", nargs="+", choices=measurements, default=list(measurements), help="measurements to run")
     parser.add_argument("--times", type=int, default=200, help="scheduled times of `faults`")
@@ -316,11 +320,16 @@ def main() -> None:
     parser.add_argument("--trials", type=int, default=10, help="samples of `outage`, `pooled`, `takeover` and `request`")
     parser.add_argument("--parallel", type=int, default=2, help="concurrent trials of `outage`, `pooled` and `takeover`")
     parser.add_argument("--minutes", type=int, default=5, help="duration of `daily` and `minutely`; an idle job is checked every 5 minutes")
+    parser.add_argument("--libraries", nargs="+", choices=LIBRARIES, default=LIBRARIES, help="libraries of `scale` and `lock`")
+    parser.add_argument("--idle", type=int, default=60, help="seconds for which `scale` measures an idle process")
     options = parser.parse_args()
-    if min(options.times, options.kills, options.trials, options.parallel, options.minutes) < 1:
-        parser.error("--times, --kills, --trials, --parallel and --minutes must be at least 1")
-    with concurrent.futures.ProcessPoolExecutor(len(options.only)) as pool:
-        results = [pool.submit(measurements[name], options) for name in options.only]
+    if min(options.times, options.kills, options.trials, options.parallel, options.minutes, options.idle) < 1:
+        parser.error("--times, --kills, --trials, --parallel, --minutes and --idle must be at least 1")
+    alone = [name for name in options.only if name in ("scale", "lock")]
+    results = []
+    for names in filter(None, [[name for name in options.only if name not in alone], *([name] for name in alone)]):
+        with concurrent.futures.ProcessPoolExecutor(len(names)) as pool:
+            results += [pool.submit(measurements[name], options) for name in names]
     print_table(["", "Result", "Target"], [row for result in results if not result.exception() for row in result.result()])
     for result in results:
         result.result()  # reports a failed measurement

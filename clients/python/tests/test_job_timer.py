@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import threading
 from dataclasses import dataclass, field
 
 import pytest
 
 from election_agent import Jobs, _job, _job_timer, _jobs
+from election_agent._timing import Stopwatch
 
 HOUR_MS = 3_600_000
 
@@ -17,14 +19,16 @@ class Bench:
     now: int = 100 * HOUR_MS
     started: list[str] = field(default_factory=list)
 
-    def check(self, job: _job.Job) -> None:
+    def check(self, job: _job.Job) -> bool:
         self.started.append(job.name)
         job.check()
         self.jobs._timer.wake(job)
+        return True
 
     def run_pass(self) -> list[str]:
         self.started = []
         self.jobs._timer._pass()
+        self.jobs._timer._pass()  # visits the jobs whose checks have ended
         return self.started
 
 
@@ -49,18 +53,18 @@ def test_a_check_that_ends_during_a_pass_is_repeated_only_if_needed(
     bench: Bench, monkeypatch: pytest.MonkeyPatch, step_ms: int, is_repeated: bool
 ) -> None:
     first, second = bench.jobs._jobs.values()
+    bench.jobs._timer.checking.add(first)
 
-    def start_check(job: _job.Job) -> None:
-        """The second job's check ends while the timer starts that of the first job."""
-        bench.started.append(job.name)
-        bench.jobs._timer.checking.add(job)
-        if job is first:
-            bench.now += 1
-            second.check()
-            bench.now += step_ms
+    def drop(job: _job.Job) -> bool:
+        """The second job's check ends after the pass has begun, and before the job's visit."""
+        bench.jobs._timer._drop = lambda _: False
+        bench.now += 1
+        second.check()
+        bench.now += step_ms
+        return False
 
-    monkeypatch.setattr(bench.jobs._timer, "_start_check", start_check)
-    assert bench.run_pass() == (["first", "second"] if is_repeated else ["first"])
+    monkeypatch.setattr(bench.jobs._timer, "_drop", drop)
+    assert bench.run_pass() == (["second"] if is_repeated else [])
 
 
 @pytest.mark.parametrize(("step_ms", "checks"), [(1, 0), (-HOUR_MS, 2), (2 * HOUR_MS, 2)])
@@ -77,3 +81,19 @@ def test_a_change_visits_only_its_job(bench: Bench, monkeypatch: pytest.MonkeyPa
     assert bench.run_pass() == []
     bench.jobs.put("second", "@hourly", lambda *_: None)
     assert bench.run_pass() == ["second"]
+
+
+def test_a_check_counts_toward_the_limit_until_it_waits_or_is_slow(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    jobs, age = Jobs(endpoints="local://"), 0.0
+    monkeypatch.setattr(threading.Thread, "start", lambda _: None)
+    monkeypatch.setattr(Stopwatch, "elapsed", lambda _: age)
+    for number in range(_job_timer._MAX_BUSY + 2):
+        jobs.add(str(number), "@daily", print)
+    timer = jobs._timer
+    assert timer._pass() == 1001 and len(timer.checking) == _job_timer._MAX_BUSY
+    timer.stop_counting(jobs._jobs["0"])
+    assert timer._pass() == 1001 and len(timer.checking) == _job_timer._MAX_BUSY + 1
+    age = 1.0
+    assert timer._pass() == 10_000 and len(timer.checking) == _job_timer._MAX_BUSY + 2

@@ -13,6 +13,7 @@ class Slots:
     """A semaphore that serves the longest-waiting thread first."""
 
     def __init__(self, limit: int | None) -> None:
+        self.is_limited = limit is not None
         self._limit = limit
         self._lock = threading.Lock()
         self._queue: list[Flag] = []  # the first `limit` entries have a slot

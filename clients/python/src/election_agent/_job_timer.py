@@ -15,12 +15,15 @@ from ._timing import Flag, Stopwatch
 
 _MIN_RECHECK_INTERVAL = 60.0
 _MAX_SLEEP_MS = 10_000  # the wall clock can be set at any time
+# Thousands of simultaneous checks would time out, because they compete for the interpreter.
+_MAX_BUSY = 128
+_MAX_BUSY_TIME = 1.0  # so that a slow or silent store does not keep the other jobs waiting
 
 
 class Timer:
     """A pass visits only the jobs that are due or have changed, so its cost is that of one job.
 
-    Any thread can call wake() and check_all(). One thread calls the other methods.
+    Any thread can call wake(), stop_counting() and check_all(). One thread calls the other methods.
     """
 
     def __init__(self, jobs: dict[str, Job], closed: Flag, drop: Callable[[Job], bool]) -> None:
@@ -31,7 +34,8 @@ class Timer:
         self._drop = drop
         self._changed = Flag()  # wakes the timer, which then replaces it
         self._woken: deque[Job] = deque()
-        self._without_thread: list[Job] = []
+        self._due: dict[Job, None] = {}  # waiting for their check, in order
+        self._busy: dict[Job, Stopwatch] = {}  # the checks that count toward the limit, in order
         self._queue: list[tuple[int, int, Job]] = []  # a heap, in which entries can be outdated
         self._queued: dict[Job, int] = {}  # the time of the entry that counts
         self._order = itertools.count()
@@ -43,6 +47,11 @@ class Timer:
         if job:
             self._woken.append(job)
         self._changed.set()
+
+    def stop_counting(self, job: Job) -> None:
+        """Exempt a check from the limit, because it now waits for the application."""
+        if self._busy.pop(job, None) and self._due:
+            self._changed.set()
 
     def check_all(self, *, is_reconnection: bool) -> None:
         if is_reconnection:
@@ -84,8 +93,6 @@ class Timer:
         if self._missed_commands and may_recheck:
             self._missed_commands, self._rechecked = False, Stopwatch()
             self._mark_all_stale()
-        self._woken.extend(self._without_thread)
-        self._without_thread.clear()
         now = self._now()
         while self._queue and self._queue[0][0] <= now:
             at, _, job = heapq.heappop(self._queue)
@@ -94,7 +101,21 @@ class Timer:
                 self._woken.append(job)
         while self._woken and not self._closed.is_set:
             self._visit(self._woken.popleft())
-        return min(self._queue[0][0] - self._now(), _MAX_SLEEP_MS) if self._queue else _MAX_SLEEP_MS
+        sleep_ms = self._start_due_checks()
+        return min(self._queue[0][0] - self._now(), sleep_ms) if self._queue else sleep_ms
+
+    def _start_due_checks(self) -> int:
+        """Return the milliseconds after which another check can start at the latest."""
+        while self._due and not self._closed.is_set:
+            if len(self._busy) >= _MAX_BUSY:
+                oldest, since = next(iter(self._busy.copy().items()), (None, Stopwatch()))
+                if (left := _MAX_BUSY_TIME - since.elapsed()) > 0 or not oldest:
+                    return int(1000 * left) + 1
+                self._busy.pop(oldest, None)
+            if not self._start_check(job := next(iter(self._due))):
+                break
+            del self._due[job]
+        return _MAX_SLEEP_MS
 
     def _now(self) -> int:
         now = now_ms()
@@ -105,12 +126,14 @@ class Timer:
         return now
 
     def _visit(self, job: Job) -> None:
-        if job in self.checking or self._jobs.get(job.name) is not job or self._drop(job):
+        if job in self.checking or job in self._due:
+            return
+        if self._jobs.get(job.name) is not job or self._drop(job):
             return
         # A time from before the job's last check would look like a clock that was set back.
         now = self._now()
         if (wait_ms := job.ms_until_check(now)) <= 0:
-            self._start_check(job)
+            self._due[job] = None
         elif self._queued.get(job) != now + wait_ms:
             heapq.heappush(self._queue, (now + wait_ms, next(self._order), job))
             self._queued[job] = now + wait_ms
@@ -120,8 +143,9 @@ class Timer:
             job.is_stale = True
             self._woken.append(job)
 
-    def _start_check(self, job: Job) -> None:
+    def _start_check(self, job: Job) -> bool:
         def end() -> None:
+            self._busy.pop(job, None)
             with self._lock:
                 job.checker = None
                 self.checking.discard(job)
@@ -136,10 +160,13 @@ class Timer:
 
         try:
             self.checking.add(job)
+            self._busy[job] = Stopwatch()
             job.checker = threading.Thread(target=check, name="election-job", daemon=True)
             job.checker.start()
         except (RuntimeError, MemoryError) as error:
             job.checker = None
             self.checking.discard(job)
-            self._without_thread.append(job)
+            self._busy.pop(job, None)
             job.log.write(logging.ERROR, "cannot start a thread; retrying", error)
+            return False
+        return True
