@@ -12,7 +12,8 @@
 //	})
 //
 // Inside a service, use [Election.Supervise], which runs in the background and survives failures
-// of the work. For work on a schedule, use [Jobs].
+// of the work. For work on a schedule, use [Jobs]. For a lock that does not wait, use
+// [Election.TryRun].
 package election
 
 import (
@@ -56,6 +57,7 @@ type Election struct {
 	client     *client
 	lookups    *client // has its own connections, so that a burst of lookups cannot affect renewals
 	health     health
+	tries      tries
 	closed     context.Context // done after Close
 	markClosed context.CancelFunc
 
@@ -156,11 +158,15 @@ func (e *Election) begin(ctx context.Context) (context.Context, *candidate, erro
 	if e.closed.Err() != nil {
 		stop(ErrClosed)
 	}
-	s := &session{opts: &e.opts, client: e.client, health: &e.health, failures: failureLog{opts: &e.opts}}
+	s := e.newSession()
 	e.running = &candidate{opts: &e.opts, session: s, stop: stop, finished: make(chan struct{})}
 	e.running.startup, s.decide = context.WithTimeout(ctx, maxStartupWait)
 	shared.open()
 	return ctx, e.running, nil
+}
+
+func (e *Election) newSession() *session {
+	return &session{opts: &e.opts, client: e.client, health: &e.health, failures: failureLog{opts: &e.opts}}
 }
 
 // finish runs the candidate's loop, and unregisters the candidate even if the loop panics.
@@ -240,22 +246,26 @@ func (e *Election) closeTimeout() time.Duration {
 // Shutdown cancels the work, and waits until it has returned and the election has resigned. If
 // ctx is done first, Shutdown returns an error that wraps [ErrCloseTimeout] and ctx.Err(), and
 // the lease is still renewed until the work returns. Shutdown may be called more than once, but
-// not from the work, onStop or a job, because it would wait for itself.
+// not from the work, onStop or a job, because it would wait for itself. All of this also applies to
+// the calls of [Election.TryRun].
 func (e *Election) Shutdown(ctx context.Context) error {
 	e.markClosed()
 	e.lookups.pool.close()
-	c := e.current()
-	if c == nil {
-		return nil
+	pending := e.tries.close()
+	if c := e.current(); c != nil {
+		c.stop(ErrClosed)
+		pending = append(pending, c.finished)
 	}
-	c.stop(ErrClosed)
-	if ctx.Err() == nil {
+	if len(pending) > 0 && ctx.Err() != nil {
+		return fmt.Errorf("%w: %w", ErrCloseTimeout, ctx.Err())
+	}
+	for _, finished := range pending {
 		select {
-		case <-c.finished:
-			return nil
+		case <-finished:
 		case <-ctx.Done():
 			e.opts.Logger.Warn(closeTimeoutMessage)
+			return fmt.Errorf("%w: %w", ErrCloseTimeout, ctx.Err())
 		}
 	}
-	return fmt.Errorf("%w: %w", ErrCloseTimeout, ctx.Err())
+	return nil
 }

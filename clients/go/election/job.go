@@ -14,30 +14,44 @@ const maxCheckJitter = 250 // ms
 var errSharedName = errors.New("its lease is held but it has no record; another election may have its name")
 
 // A job reads its record, and holds its lease only to register itself or to run. At most one check
-// is in progress at a time.
+// is in progress at a time. It outlasts the replacements and the removal of its definition, so that
+// their runs cannot overlap.
 type job struct {
 	jobSession
-	owner    *Jobs
-	plan     *plan
-	function JobFunc
-	timeout  time.Duration
+	owner *Jobs
+	name  string
 
-	running   atomic.Bool   // until AfterRun has returned
-	cleanedUp chan struct{} // closed when AfterRun has returned
-	freeSlot  func()        // of the current check; may be called more than once
+	// The owner's mutex protects these fields.
+	definition *jobDefinition // the latest one; nil if the job is removed
+	removal    *removal       // nil if it has a definition
+	changes    []planChange   // that the plan has yet to adopt
+	removed    chan struct{}  // ends the current check's wait for a slot; replaced between checks
+	timerEntry
 
-	checking             bool // belongs to the timer
-	stale                bool // likewise; a command may have changed the record
-	checkedAt, nextCheck millis
-	unregistered         stopwatch // since a campaign to register the job was lost
-	hadRecord            bool      // a missing record was then lost by the store
-	reported             string    // the last problem, which is logged only once
+	running atomic.Bool // until AfterRun has returned
+
+	// The other fields belong to the current check.
+	plan         *plan // nil before the first check of a definition
+	function     JobFunc
+	timeout      time.Duration
+	cleanedUp    chan struct{} // closed when AfterRun has returned
+	freeSlot     func()        // may be called more than once
+	unregistered stopwatch     // since a campaign to register the job was lost
+	hadRecord    bool          // a missing record was then lost by the store
+	reported     string        // the last problem, which is logged only once
 }
 
-// check does what the record calls for, and sets the time of the next check. ctx cancels a run.
-func (j *job) check(ctx context.Context) {
+// check does what the record or the removal calls for. It returns the times of its end and of the
+// next check. ctx cancels a run.
+func (j *job) check(ctx context.Context, removal *removal) (checkedAt, nextCheck millis) {
 	began := j.owner.now()
-	until, err := j.tryCheck(ctx)
+	var until millis
+	var err error
+	if removal != nil {
+		until, err = removal.advance(j, began)
+	} else {
+		until, err = j.tryCheck(ctx)
+	}
 	// ErrConfig means that the agent rejects the job's name or options.
 	if errorIs(err, errNotARecord) || errorIs(err, errSharedName) || errorIs(err, ErrConfig) {
 		j.health.recordError(err)
@@ -56,11 +70,13 @@ func (j *job) check(ctx context.Context) {
 		<-j.cleanedUp
 		j.running.Store(false)
 	}
-	j.checkedAt = max(began, j.owner.now()) // the clock may have been set back after the decision
-	if until == 0 {
-		until = j.checkedAt + j.plan.pause(j.checkedAt)
+	checkedAt = max(began, j.owner.now()) // the clock may have been set back after the decision
+	if until == 0 && removal != nil {
+		until = checkedAt + pauseAfter(checkedAt-removal.at)
+	} else if until == 0 {
+		until = checkedAt + j.plan.pause(checkedAt)
 	}
-	j.nextCheck = until + millis(rand.Intn(maxCheckJitter+1))
+	return checkedAt, until + millis(rand.Intn(maxCheckJitter+1))
 }
 
 // tryCheck, campaignAndAct and act return the time of the next check, or 0 for a pause.
@@ -74,6 +90,8 @@ func (j *job) tryCheck(ctx context.Context) (millis, error) {
 		default:
 			select {
 			case slots <- struct{}{}: // a channel serves the longest-waiting sender first
+			case <-j.removed:
+				return 0, nil
 			case <-j.owner.closed.Done():
 				return 0, nil
 			}
@@ -89,6 +107,7 @@ func (j *job) tryCheck(ctx context.Context) (millis, error) {
 }
 
 func (j *job) read() (d decision, err error) {
+	j.adoptChanges()
 	stored, err := j.readRecord(j.owner.closed, noRetries)
 	if err != nil {
 		return d, err
@@ -127,7 +146,7 @@ func (j *job) act(lease *Lease, mayRun bool) (millis, error) {
 	}
 	j.plan.disrupted(millis(j.owner.disruptedAt.Load()))
 	d := j.plan.decideAsLeader(stored, j.owner.now())
-	if d.action == actionWait || j.owner.closed.Err() != nil || !lease.IsValid() {
+	if d.action == actionWait || !j.adoptFunction() || j.owner.closed.Err() != nil || !lease.IsValid() {
 		return d.until, nil
 	}
 	if d.action == actionRun && !mayRun {

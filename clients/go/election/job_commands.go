@@ -6,23 +6,25 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"strings"
+	"regexp"
 	"time"
 )
 
 const (
-	commandPrefix                      = "electctl/jobs."
 	maxSilence                         = time.Minute // an agent sends a keepalive every 15 s
 	minStreamBackoff, maxStreamBackoff = 250 * time.Millisecond, 5 * time.Second
 	deniedBackoff                      = 5 * time.Minute
 )
 
+// commandName matches the candidates of `electctl jobs` and of Trigger.
+var commandName = regexp.MustCompile(`^electctl/jobs\.|` + regexp.QuoteMeta(triggerSuffix) + `\.[0-9a-f]{12}$`)
+
 type electionEvent struct{ Action, Election, Leader string }
 
-// endsCommand reports whether `electctl jobs` may have changed the election's record.
+// endsCommand reports whether `electctl jobs` or Trigger may have changed the election's record.
 func (e electionEvent) endsCommand() bool {
 	return (e.Action == "resigned" || e.Action == "expired" || e.Action == "stepped_down") &&
-		strings.HasPrefix(e.Leader, commandPrefix)
+		commandName.MatchString(e.Leader)
 }
 
 // endsSnapshot reports whether earlier commands may have been missed.

@@ -20,11 +20,15 @@ type decisionTable struct {
 
 type decisionCase struct {
 	Schedule, Host string
-	Attempts       int
+	Attempts       int64
+	OverdueAfter   millis `json:"overdue_after_ms"`
+	WasRemoved     bool   `json:"was_removed"`
 	Added          time.Time
 	Steps          []struct {
 		Now, Wait                       time.Time
 		Record, Register, Run, Finished json.RawMessage
+		Change, Retired, Requested      json.RawMessage
+		Refused                         string
 		Leader, Disrupted               bool
 		Replaced                        *bool
 		Result, Error, Message          string
@@ -64,8 +68,15 @@ func TestJobDecisions(t *testing.T) {
 	}
 }
 
+func (c decisionCase) rules() jobRules {
+	return jobRules{must(parseSchedule(c.Schedule, "", c.Added.Unix())), c.Attempts, c.OverdueAfter}
+}
+
 func (table decisionTable) check(t *testing.T, c decisionCase) {
-	p := newPlan(must(parseSchedule(c.Schedule, "", c.Added.Unix())), c.Host, c.Attempts, millis(c.Added.UnixMilli()))
+	p := newPlan(c.rules(), c.Host, millis(c.Added.UnixMilli()))
+	if c.WasRemoved {
+		p.returnedAt = p.addedAt
+	}
 	var stored string
 	var run record
 	for _, step := range c.Steps {
@@ -80,12 +91,18 @@ func (table decisionTable) check(t *testing.T, c decisionCase) {
 			stored = table.text(want)
 			expect(fromJSON[any]([]byte(got.format())), fromJSON[any]([]byte(stored)))
 		}
+		expectWrite := func(got record, ok bool, want json.RawMessage) {
+			t.Helper()
+			if expect(ok, string(want) != "null"); ok {
+				expectRecord(got, want)
+			}
+		}
 		if step.Record != nil {
 			stored = table.text(step.Record)
 		}
 		now := millis(step.Now.UnixMilli())
 		decide := func(r record, now millis) decision {
-			if restarted := newPlan(p.schedule, c.Host, c.Attempts, now).decide(r, now); restarted.action != actionRegister {
+			if restarted := newPlan(p.jobRules, c.Host, now).decide(r, now); restarted.action != actionRegister {
 				if differs := restarted.action != p.decide(r, now).action; differs != step.NeedsMemory {
 					t.Fatalf("at %v: a restart changes the decision: %v", step.Now, differs)
 				}
@@ -102,6 +119,20 @@ func (table decisionTable) check(t *testing.T, c decisionCase) {
 			}
 		case step.Disrupted:
 			p.disrupted(now)
+		case step.Change != nil:
+			expect(json.Unmarshal(step.Change, &c), nil)
+			p.change(c.rules(), now)
+		case step.Retired != nil:
+			retired, ok := parsed.retired()
+			expectWrite(retired, ok, step.Retired)
+		case step.Requested != nil:
+			requested, ok, err := parsed.requested(now)
+			expect(err, nil)
+			expectWrite(requested, ok, step.Requested)
+		case step.Refused != "":
+			if _, _, err := parsed.requested(now); !strings.Contains(fmt.Sprint(err), step.Refused) {
+				t.Fatalf("at %v: got the error %v, want %q", step.Now, err, step.Refused)
+			}
 		case step.Pause != 0:
 			expect(p.pause(now), millis(step.Pause))
 		case step.Replaced != nil:
@@ -111,9 +142,7 @@ func (table decisionTable) check(t *testing.T, c decisionCase) {
 				parsed = run
 			}
 			finished, ok := p.finish(run, parsed, outcome{step.Result, step.Message, millis(step.Duration)}, "a.1", now)
-			if expect(ok, string(step.Finished) != "null"); ok {
-				expectRecord(finished, step.Finished)
-			}
+			expectWrite(finished, ok, step.Finished)
 		case step.Register != nil:
 			d := decide(parsed, now)
 			expect(d.action, actionRegister)
@@ -144,7 +173,7 @@ func TestADamagedRecordIsAnErrorOrGivesADecision(t *testing.T) {
 		damaged, err := parseRecord(text[:at] + damage[random.Intn(len(damage))] + text[min(at+random.Intn(4), len(text)):])
 		if err != nil {
 			rejected = true
-		} else if newPlan(daily, "a", 7, now-1).decide(damaged, now).action == actionRun {
+		} else if newPlan(jobRules{schedule: daily, attempts: 7}, "a", now-1).decide(damaged, now).action == actionRun {
 			ran = true
 		}
 	}

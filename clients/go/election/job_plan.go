@@ -42,11 +42,12 @@ type outcome struct {
 // time of the schedule can run, and after it a time that an operator has requested, or that was due
 // under the previous schedule. It sends no request and has no clock, and one goroutine uses it at a time.
 type plan struct {
-	schedule *schedule
-	attempts int64
-	host     string
-	addedAt  millis
-	finished millis // a scheduled time, in case the record is lost
+	jobRules
+	host       string
+	addedAt    millis
+	finished   millis // a scheduled time, in case the record is lost
+	carried    millis // a time that was due when the schedule changed, until it is over
+	returnedAt millis // if this process has removed the job before; the retirement may not be stored
 
 	requestedAt, disruptedAt, takeoverAt millis
 
@@ -55,23 +56,47 @@ type plan struct {
 
 	seen attempt // the latest one, in case the record is lost
 
-	wasListed bool // whether it has read a record that was not retired
+	wasListed      bool // whether it has read a record that was not retired
+	hasNewDeadline bool // whether a change has affected overdueAfter
 }
 
-func newPlan(s *schedule, name string, attempts int, now millis) *plan {
-	return &plan{schedule: s, attempts: int64(attempts), host: cutText(name, maxHostBytes), addedAt: now, disruptedAt: now}
+// jobRules are the arguments of a job that affect its record.
+type jobRules struct {
+	schedule     *schedule
+	attempts     int64
+	overdueAfter millis // 0 selects the default
+}
+
+func newPlan(rules jobRules, name string, now millis) *plan {
+	return &plan{jobRules: rules, host: cutText(name, maxHostBytes), addedAt: now, disruptedAt: now}
+}
+
+// change replaces the rules as of now. A new schedule starts at its next time.
+func (p *plan) change(rules jobRules, now millis) {
+	if rules.schedule.text != p.schedule.text {
+		if due := p.latest(now); p.addedAt < due && p.finished != due {
+			p.carried = due
+		}
+		p.addedAt = now
+	}
+	p.hasNewDeadline = p.hasNewDeadline || rules.overdueAfter != p.overdueAfter
+	p.jobRules = rules
 }
 
 func (p *plan) decide(stored record, now millis) decision {
-	p.addedAt = min(p.addedAt, now) // the clock may have been set back
-	scheduled := p.latest(now)
-	r := p.postponed(p.registered(p.withDueRun(stored, now), scheduled), scheduled)
-	// A process that starts lists a retired job again. An old replica must not do that.
+	p.addedAt, p.returnedAt = min(p.addedAt, now), min(p.returnedAt, now) // the clock may have been set back
+	scheduled, r := p.latest(now), stored
 	if stored != (record{}) && !stored.forgotten {
 		p.wasListed = true
-	} else if !p.wasListed {
-		r.forgotten = false
 	}
+	// A process that adds a retired job lists it again. An old replica must not do that.
+	if (r.forgotten && !p.wasListed) || (0 < r.nextAt && r.nextAt <= p.returnedAt) {
+		r = r.asNew()
+	} else {
+		r = p.withDueRun(r, now)
+	}
+	r = p.registered(p.withCarriedRun(r, now), scheduled)
+	r = p.withDeadline(p.postponed(r, scheduled), scheduled)
 	p.requestedAt = r.requestedAt
 	if !p.hasLostAttempt(r.attempt, now) {
 		p.seen = r.attempt
@@ -104,6 +129,7 @@ func (p *plan) decide(stored record, now millis) decision {
 	case until <= now:
 		return decision{action: actionRun, record: p.start(trusted, scheduled, now)}
 	case r != stored:
+		r.forgotten = false
 		return decision{action: actionRegister, record: r}
 	}
 	return decision{action: actionWait, until: until}
@@ -153,6 +179,7 @@ func (p *plan) finish(run, stored record, o outcome, candidate string, now milli
 	setDefault(&stored, run)
 	own, succeeded := run.attempt, o.result == "succeeded"
 	r := p.registered(stored, own.startedAt)
+	r.forgotten = false
 	switch last := r.attempt; {
 	case r.isFinished(own.period):
 		return record{}, false
@@ -173,7 +200,7 @@ func (p *plan) finish(run, stored record, o outcome, candidate string, now milli
 	}
 	r.retryAt, r.maxAttempts = 0, 0
 	r.success = success{own.period, now, p.host, candidate}
-	r.dueAt, r.nextAt = p.dueAt(own.startedAt)+o.duration, p.next(own.startedAt)
+	r.dueAt, r.nextAt = p.dueAt(own.startedAt, o.duration), p.next(own.startedAt)
 	if r.requestedAt <= own.period {
 		r.requestedAt = 0
 	}
@@ -223,7 +250,7 @@ func (p *plan) withDueRun(r record, now millis) record {
 	if err != nil { // this host may lack the time zone
 		return r
 	}
-	other := newPlan(s, p.host, int(p.attempts), changedAt)
+	other := newPlan(jobRules{schedule: s, attempts: p.attempts}, p.host, changedAt)
 	due := other.latest(changedAt)
 	hasCome := due == trusted.attempt.period || r.nextAt <= due // dueAt depends on the zone data
 	if _, mayStart := other.startAt(trusted, due); mayStart && hasCome && other.isOwed(trusted, due) {
@@ -232,9 +259,32 @@ func (p *plan) withDueRun(r record, now millis) record {
 	return r
 }
 
+// withCarriedRun is like withDueRun, but the record may never have had the previous schedule.
+func (p *plan) withCarriedRun(r record, now millis) record {
+	trusted := r.withoutFuture(now)
+	if _, mayStart := p.startAt(trusted, p.carried); !mayStart || trusted.isFinished(p.carried) || r.isAbandoned(p.carried) {
+		p.carried = 0
+	}
+	r.requestedAt = max(r.requestedAt, p.carried)
+	return r
+}
+
+// withDeadline applies another overdueAfter to the next run, unless the job is behind.
+func (p *plan) withDeadline(r record, scheduled millis) record {
+	// Releases before 1.3 take an early due time for a missed run, unless that run is finished.
+	isSafe := p.overdueAfter != 0 && r.isFinished(scheduled)
+	if r.forgotten || (!isSafe && !p.hasNewDeadline) {
+		return r
+	}
+	if isBehind := r.nextAt != p.next(scheduled) || r.attempt.isUnsuccessful(); !isBehind {
+		r.dueAt = p.dueAt(scheduled, r.attempt.duration)
+	}
+	return r
+}
+
 func (p *plan) registered(r record, scheduled millis) record {
 	if r.schedule != p.schedule.text || r.dueAt == 0 {
-		r.schedule, r.dueAt = p.schedule.text, p.dueAt(scheduled)+r.attempt.duration
+		r.schedule, r.dueAt = p.schedule.text, p.dueAt(scheduled, r.attempt.duration)
 		r.attempt.localTime = 0 // of another zone
 	} else if r.runner == serviceRunner {
 		return r
@@ -250,24 +300,28 @@ func (p *plan) registered(r record, scheduled millis) record {
 // but a missed run does.
 func (p *plan) isOwed(r record, scheduled millis) bool {
 	switch {
-	case p.finished == scheduled || r.isFinished(scheduled) || p.hasRunEarlier(r, scheduled):
+	case p.finished == scheduled || r.isFinished(scheduled) || p.hasRunEarlier(r, scheduled) || r.isAbandoned(scheduled):
 		return false
 	case p.addedAt < scheduled || r.attempt.period == scheduled:
 		return true
 	case 0 < r.nextAt && r.nextAt <= scheduled: // dueAt includes the duration of the last run
 		return true
 	}
-	return r.dueAt < p.dueAt(scheduled)
+	following := p.next(scheduled)
+	if r.nextAt == following && following < r.dueAt { // its writer may have another deadline
+		return false
+	}
+	return r.dueAt < min(p.defaultDeadline(following), p.dueAt(scheduled, 0))
 }
 
 // postponed corrects the due time of a host whose zone data has earlier times. It would look like a
 // missed run, and make the job overdue once that host is gone.
 func (p *plan) postponed(r record, scheduled millis) record {
-	deadline, early := p.dueAt(scheduled), p.next(scheduled)-r.nextAt
+	early := p.next(scheduled) - r.nextAt
 	isSameNext := 0 < early && early <= maxZoneDifference && r.nextAt-scheduled > maxZoneDifference
-	isUpToDate := isSameNext && r.dueAt+early >= deadline
+	isUpToDate := isSameNext && r.dueAt+early >= p.dueAt(scheduled, 0)
 	if isUpToDate || p.hasRunEarlier(r, scheduled) {
-		r.dueAt = max(r.dueAt, deadline+r.attempt.duration)
+		r.dueAt = max(r.dueAt, p.dueAt(scheduled, r.attempt.duration))
 	}
 	return r
 }
@@ -330,19 +384,42 @@ func (p *plan) start(r record, scheduled, now millis) record {
 	if r.requestedAt < scheduled {
 		r.requestedAt = 0
 	}
-	r.nextAt = p.next(now)
+	r.nextAt, r.forgotten = p.next(now), false
 	running := attempt{result: "running", host: p.host, number: number, period: scheduled, invokedAt: scheduled, startedAt: now}
 	running.localTime = p.localTime(scheduled)
 	return p.withRetry(r.withAttempt(running))
 }
 
-// dueAt returns the deadline of the first scheduled time after t.
-func (p *plan) dueAt(t millis) millis {
-	next := p.next(t)
-	return next + min(max((p.next(next)-next)/2, minLateness), maxLateness)
+// dueAt returns when the first run after t is overdue.
+func (p *plan) dueAt(t, lastDuration millis) millis {
+	if p.overdueAfter != 0 {
+		return p.next(t) + p.overdueAfter
+	}
+	return p.defaultDeadline(p.next(t)) + lastDuration
 }
 
-func pauseAfter(sinceScheduled millis) millis { return min(max(sinceScheduled/10, minPause), maxPause) }
+func (p *plan) defaultDeadline(scheduled millis) millis {
+	return scheduled + min(max((p.next(scheduled)-scheduled)/2, minLateness), maxLateness)
+}
+
+// pauseAfter returns the time between two tries of something that has been due for this long.
+func pauseAfter(elapsed millis) millis { return min(max(elapsed/10, minPause), maxPause) }
+
+func (a attempt) isUnsuccessful() bool { return a.result != "" && a.result != "succeeded" }
+
+// asNew drops what the job owes. Its success and its pause stay, so that no run starts by mistake.
+func (r record) asNew() record {
+	if r.attempt.isUnsuccessful() {
+		r = r.withAttempt(attempt{})
+	}
+	r.forgotten, r.dueAt, r.retryAt, r.maxAttempts = false, 0, 0, 0
+	return r
+}
+
+// isAbandoned reports whether the time had failed before the job was retired and added again.
+func (r record) isAbandoned(scheduled millis) bool {
+	return r.attempt.result == "" && !r.forgotten && r.lastFailure.result != "" && r.lastFailure.period == scheduled
+}
 
 // withAttempt replaces the attempt, and moves the old one into the history and the last failure.
 func (r record) withAttempt(next attempt) record {
@@ -354,7 +431,7 @@ func (r record) withAttempt(next attempt) record {
 	if last.result == "running" {
 		last.result = "lost"
 	}
-	if last.result != "" && last.result != "succeeded" {
+	if last.isUnsuccessful() {
 		r.lastFailure = last
 	}
 	r.attempt = next

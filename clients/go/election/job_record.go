@@ -46,7 +46,7 @@ type record struct {
 	maxAttempts int64   // for readers: the limit, if the attempt has reached it
 	lastFailure attempt // before the attempt, and only while that has not failed
 	history     string  // a letter for each time that ran before that of the attempt
-	forgotten   bool    // only read, so every write clears it
+	forgotten   bool    // retired, so lists and alerts omit the job
 }
 
 // A success has no invokedAt if the job has never succeeded.
@@ -113,6 +113,9 @@ func (r record) format() string {
 func (r record) members() fields {
 	job := fields{"schedule": r.schedule, "runner": r.runner, "history": r.history}
 	maps.DeleteFunc(job, func(_ string, text any) bool { return text == "" })
+	if r.forgotten {
+		job["forgotten"] = true
+	}
 	if r.maxAttempts != 0 {
 		job["max_attempts"] = r.maxAttempts
 	}

@@ -19,6 +19,12 @@ type jobSession struct {
 	unanswered bool        // the last campaign of reclaim has failed
 }
 
+func newJobSession(e *Election) jobSession {
+	s := e.newSession()
+	s.forJob = true
+	return jobSession{session: s}
+}
+
 func noRetries() time.Duration { return 0 }
 
 // isHeld is also true for a lease that is canceled, but has not expired.
@@ -27,7 +33,7 @@ func (s *jobSession) isHeld() bool { return s.leadership != nil && s.lease.Remai
 // acquire campaigns once. ctx cancels the lease, and stop cancels the requests. The caller must call
 // giveUp afterward, whatever the result.
 func (s *jobSession) acquire(ctx, stop context.Context, timeout time.Duration) error {
-	token, err := s.campaignOnce(stop)
+	token, err := s.campaignOnce(stop, 0)
 	if token == 0 {
 		return err
 	}
@@ -35,6 +41,15 @@ func (s *jobSession) acquire(ctx, stop context.Context, timeout time.Duration) e
 		s.runFile = newRunFile(s.opts, timeout, "/dev/shm", os.TempDir())
 	}
 	return s.hold(ctx, stop, token, s.runFile)
+}
+
+// acquireBriefly is like acquire, for a change of the record that no run follows.
+func (s *jobSession) acquireBriefly(stop context.Context, wait time.Duration) error {
+	token, err := s.campaignOnce(stop, wait)
+	if token == 0 {
+		return err
+	}
+	return s.hold(context.Background(), stop, token, nil)
 }
 
 // hold gets a file only for the first lease of a run.
@@ -106,7 +121,7 @@ func (s *jobSession) lastLease() *Lease {
 // campaignAgain also recovers a lease that a lost response has granted.
 func (s *jobSession) campaignAgain() error {
 	ctx := context.Background()
-	token, err := s.tryCampaign(ctx, reclaimTimeout)
+	token, err := s.tryCampaign(ctx, 0, reclaimTimeout)
 	mayHaveWon := s.unanswered
 	if s.unanswered = err != nil; err == nil && token == 0 && mayHaveWon && s.opts.ExactName {
 		s.withdraw() // an exclusive campaign takes that lease for another process's

@@ -10,16 +10,14 @@ import (
 	"time"
 )
 
-const (
-	defaultAttempts  = 7 // spans about an hour
-	jobsCloseTimeout = 30 * time.Minute
-)
+const jobsCloseTimeout = 30 * time.Minute
 
 // JobFunc performs one run of a job. It must return once ctx is canceled. It must return an error
 // if it stops early for a reason of its own, because nil counts as a success.
 //
 // After a cancellation, nil is a success only if the function could not notice it: if it has called
-// no method of ctx but Deadline, and no method of the lease but [Lease.LastSuccess].
+// no method of ctx but Deadline, and no method of the lease but [Lease.LastSuccess] and
+// [Lease.Attempt].
 type JobFunc func(ctx context.Context, lease *Lease, scheduledAt time.Time) error
 
 // JobsOptions configures [Jobs]. Every field is optional.
@@ -48,8 +46,9 @@ type JobsStatus struct {
 	// Running reports whether Run or Supervise is active.
 	Running bool
 	// StoreReached reports whether the store has responded at least once, for a startup probe.
+	// Without any job, a response to the event stream counts.
 	StoreReached bool
-	// Jobs has the state of each job, by name.
+	// Jobs has the state of each job that has not been removed, by name.
 	Jobs map[string]JobStatus
 }
 
@@ -78,9 +77,13 @@ type Jobs struct {
 	// Shared, because a job that waits for a slot or a retry sends no request during an outage.
 	disruptedAt atomic.Int64
 
-	mu            sync.Mutex
-	started       bool // the fields below are constant once this is set
-	jobs          map[string]*job
+	mu           sync.Mutex
+	jobs         map[string]*job // also the removed ones, until they are retired
+	timer        jobTimer
+	hasObserved  bool // the event stream has had a snapshot, or the store is local
+	storeReached bool
+
+	started       bool          // the fields below are constant once this is set
 	slots         chan struct{} // has an element for each run; nil without a limit
 	errorMessages bool
 }
@@ -103,6 +106,7 @@ func NewJobs(opts JobsOptions) (*Jobs, error) {
 		return nil, err
 	}
 	j := &Jobs{opts: opts, logger: e.opts.Logger, stopTimeout: e.closeTimeout(), finished: make(chan struct{}), jobs: map[string]*job{}}
+	j.timer.changed = make(chan struct{}, 1)
 	j.observer = e.client.withPath("/elections/" + url.PathEscape(e.opts.Kind))
 	j.closed, j.markClosed = context.WithCancel(context.Background())
 	j.canceled, j.markCanceled = context.WithCancel(context.Background())
@@ -133,56 +137,6 @@ func (j *Jobs) configure(change func()) error {
 	}
 	change()
 	return nil
-}
-
-// Add adds a job, whose name is also that of its election. The schedule is a cron expression with
-// five fields, a name such as "@daily", or an interval such as "@every 30s".
-//
-// Add returns [ErrConfig] for an invalid argument or a repeated name, and [ErrRunning] after Run or
-// Supervise.
-func (j *Jobs) Add(name, schedule string, function JobFunc, opts JobOptions) error {
-	setDefault(&opts.Attempts, defaultAttempts)
-	now := j.now()
-	parsed, err := parseSchedule(schedule, opts.Zone, int64(now/second))
-	switch {
-	case err != nil:
-		return fmt.Errorf("%w: invalid schedule for job %q: %w", ErrConfig, name, err)
-	case function == nil:
-		return fmt.Errorf("%w: job %q: the function must not be nil", ErrConfig, name)
-	case opts.Attempts < 1:
-		return fmt.Errorf("%w: job %q: the number of attempts must be at least 1, got %d", ErrConfig, name, opts.Attempts)
-	case opts.Timeout < 0:
-		return fmt.Errorf("%w: job %q: the timeout must be positive, got %v", ErrConfig, name, opts.Timeout)
-	}
-	e, err := New(name, j.opts.Options)
-	if err != nil {
-		return err
-	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.started {
-		return fmt.Errorf("%w; add every job before Run or Supervise", ErrRunning)
-	}
-	if j.jobs[name] != nil {
-		return fmt.Errorf("%w: job %q has already been added", ErrConfig, name)
-	}
-	one := &job{owner: j, plan: newPlan(parsed, e.opts.Name, opts.Attempts, now), function: function, timeout: opts.Timeout}
-	one.session = &session{opts: &e.opts, client: e.client, health: &e.health, failures: failureLog{opts: &e.opts}, forJob: true, onFailure: j.requestFailed}
-	j.jobs[name] = one
-	if mustMatch, next := parsed.dayFieldsWarning(int64(now / second)); mustMatch != "" {
-		e.opts.Logger.Warn(dayFieldsMessage, "must_match", mustMatch, "next", next)
-	}
-	return nil
-}
-
-// AddFunc is like [Jobs.Add], for a function that cannot be canceled. Such a function has succeeded
-// when it returns nil, even if its lease has ended meanwhile. lastSuccess is as [Lease.LastSuccess].
-func (j *Jobs) AddFunc(name, schedule string, function func(scheduledAt, lastSuccess time.Time) error, opts JobOptions) error {
-	var call JobFunc
-	if function != nil {
-		call = func(_ context.Context, lease *Lease, at time.Time) error { return function(at, lease.LastSuccess()) }
-	}
-	return j.Add(name, schedule, call, opts)
 }
 
 // Supervise runs the jobs in the background until [Jobs.Close]. Failures are logged and retried. An
@@ -218,7 +172,8 @@ func (j *Jobs) Close() error {
 
 // Shutdown starts no new run, and waits for the current runs without canceling them. Once ctx is
 // done, it cancels them and waits about one more term. It returns [ErrCloseTimeout] if a run has not
-// returned by then. Shutdown may be called more than once, and the earliest deadline applies.
+// returned by then. Shutdown may be called more than once, and the earliest deadline applies. It
+// tries once more to store each retirement that [Jobs.Remove] has left pending.
 //
 // With the context of a run or of AfterRun, Shutdown does not wait, and has the timeout of Close.
 func (j *Jobs) Shutdown(ctx context.Context) error {
@@ -238,12 +193,23 @@ func (j *Jobs) Shutdown(ctx context.Context) error {
 // Status returns the state of the jobs in this process. It sends no request.
 func (j *Jobs) Status() JobsStatus {
 	status, now := JobsStatus{Running: j.isRunning(), Jobs: map[string]JobStatus{}}, j.now()
+	schedules := map[string]*schedule{}
 	j.mu.Lock()
-	defer j.mu.Unlock()
-	for name, job := range j.jobs {
-		s := job.health.get()
-		status.StoreReached = status.StoreReached || !s.LastContact.IsZero()
-		status.Jobs[name] = JobStatus{job.time(job.plan.next(now)), s.LastError, s.LastErrorTime}
+	for name, one := range j.jobs {
+		s := one.health.get()
+		j.storeReached = j.storeReached || !s.LastContact.IsZero()
+		if one.definition != nil {
+			schedules[name] = one.definition.rules.schedule
+			status.Jobs[name] = JobStatus{LastError: s.LastError, LastErrorTime: s.LastErrorTime}
+		}
+	}
+	j.storeReached = j.storeReached || (j.hasObserved && len(j.jobs) == 0)
+	status.StoreReached = j.storeReached
+	j.mu.Unlock()
+	for name, s := range schedules { // without the mutex, which the checks need
+		one := status.Jobs[name]
+		one.NextTime = time.Unix(s.next(int64(now/second)), 0).In(s.zone)
+		status.Jobs[name] = one
 	}
 	return status
 }
@@ -270,7 +236,7 @@ func (j *Jobs) start(ctx context.Context) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if !j.started {
-		j.started = true
+		j.started, j.hasObserved = true, j.observer.opts.isLocal()
 		go j.serve(context.WithValue(context.WithoutCancel(ctx), runKey{j}, true))
 	} else if !isClosed(j.finished) {
 		return ErrRunning

@@ -130,6 +130,7 @@ func TestAfterACancellationOnlyAFunctionThatCannotNoticeItSucceeds(t *testing.T)
 		"nothing":         {func(context.Context, *Lease) {}, "succeeded"},
 		"Deadline":        {func(ctx context.Context, _ *Lease) { ctx.Deadline() }, "succeeded"},
 		"LastSuccess":     {func(_ context.Context, l *Lease) { l.LastSuccess() }, "succeeded"},
+		"Attempt":         {func(_ context.Context, l *Lease) { l.Attempt() }, "succeeded"},
 		"Done":            {func(ctx context.Context, _ *Lease) { ctx.Done() }, "aborted"},
 		"Err":             {func(ctx context.Context, _ *Lease) { _ = ctx.Err() }, "aborted"},
 		"Value":           {func(ctx context.Context, _ *Lease) { ctx.Value(runKey{}) }, "aborted"},
@@ -147,6 +148,8 @@ func TestAfterACancellationOnlyAFunctionThatCannotNoticeItSucceeds(t *testing.T)
 				lease.cancel(ErrLost)
 				return nil
 			}).jobs[t.Name()]
+			one.adoptChanges()
+			one.adoptFunction()
 			one.timeout = timeout
 			run := jobRun{job: one, lease: lease, elapsed: systemClock().start(), returned: make(chan struct{})}
 			if run.call(); run.outcome.result != row.want {

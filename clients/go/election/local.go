@@ -76,7 +76,7 @@ func (s *localStore) apply(election, method string, body fields, isCheckpoint bo
 		lease = reply{Leader: body["candidate"].(string), Metadata: body["metadata"].(string), Token: s.token}
 		s.leases[election] = lease
 		elected := true
-		lease.Elected = &elected
+		lease.Elected, lease.ExpiresIn = &elected, body["term"].(int64)
 	case method == http.MethodGet && isCheckpoint:
 		return reply{Value: s.checkpoints[election]}, nil
 	case held && (method == http.MethodPost || method == http.MethodGet):

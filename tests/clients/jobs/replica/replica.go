@@ -30,6 +30,7 @@ var (
 	opened, open = context.WithCancel(context.Background())
 	steps        = make(chan []string, 16)
 	endings      sync.Map // by job
+	overdue      election.JobOption
 	logOutput    lockedWriter
 	jobs         *election.Jobs
 	leader       *election.Election
@@ -74,6 +75,10 @@ func perform(ctx context.Context, action string, lease *election.Lease) error {
 		panic("out of paper")
 	case "close":
 		return jobs.Shutdown(ctx)
+	case "write":
+		return lease.WriteCheckpoint(ctx, "mine")
+	case "leave":
+		return errors.Join(jobs.Remove("report"), jobs.Add("successor", "@every 1s", jobFunction("successor", "return"), election.JobOptions{}))
 	case "gate":
 		select {
 		case <-opened.Done():
@@ -116,44 +121,88 @@ func awaitEnd(job string, at time.Time, mayContinue func() bool) error {
 	return nil
 }
 
-func add(job, action, attempts, timeout string, schedule []string) {
-	started := func(at, lastSuccess time.Time, token any) {
-		var last any
-		if !lastSuccess.IsZero() {
-			last = lastSuccess.Unix()
-		}
-		emit("started", fields{"job": job, "at": at.Unix(), "token": token, "last_success": last})
+func started(job, action string, at, lastSuccess time.Time, values fields) {
+	values["job"], values["action"], values["at"], values["last_success"] = job, action, at.Unix(), nil
+	if !lastSuccess.IsZero() {
+		values["last_success"] = lastSuccess.Unix()
 	}
-	unaware := func(at, lastSuccess time.Time) error {
-		started(at, lastSuccess, nil)
-		<-opened.Done()
-		emit("completed", fields{"job": job, "at": at.Unix()})
-		return nil
-	}
-	function := func(ctx context.Context, lease *election.Lease, at time.Time) error {
+	emit("started", values)
+}
+
+func jobFunction(job, action string) election.JobFunc {
+	return func(ctx context.Context, lease *election.Lease, at time.Time) error {
 		if action == "obeys" || action == "ignores" {
-			started(at, lease.LastSuccess(), nil)
+			started(job, action, at, lease.LastSuccess(), fields{"token": nil, "attempt": lease.Attempt()})
 			return awaitEnd(job, at, func() bool { return action == "ignores" || ctx.Err() == nil })
 		}
-		started(at, lease.LastSuccess(), lease.FencingToken())
+		started(job, action, at, lease.LastSuccess(), fields{"token": lease.FencingToken(), "attempt": lease.Attempt()})
 		err := perform(ctx, action, lease)
 		if action == "fenced" || (err == nil && lease.IsValid()) {
 			emit("completed", fields{"job": job, "at": at.Unix()})
 		}
 		return err
 	}
+}
+
+func define(command, job, action, attempts, timeout, schedule string) {
+	unaware := func(at, lastSuccess time.Time) error {
+		started(job, action, at, lastSuccess, fields{"token": nil})
+		<-opened.Done()
+		emit("completed", fields{"job": job, "at": at.Unix()})
+		return nil
+	}
 	opts := election.JobOptions{Attempts: must(strconv.Atoi(attempts)), Timeout: duration(timeout)}
 	var err error
-	if action == "unaware" {
-		err = jobs.AddFunc(job, strings.Join(schedule, " "), unaware, opts)
-	} else {
-		err = jobs.Add(job, strings.Join(schedule, " "), function, opts)
+	switch {
+	case command == "add" && action == "unaware":
+		err = jobs.AddFunc(job, schedule, unaware, opts)
+	case command == "add":
+		err = jobs.AddWith(job, schedule, jobFunction(job, action), opts, overdue)
+	case action == "unaware":
+		err = jobs.PutFunc(job, schedule, unaware, opts, overdue)
+	default:
+		err = jobs.Put(job, schedule, jobFunction(job, action), opts, overdue)
 	}
 	if err != nil {
 		emit("error", fields{"message": err.Error()})
 	} else {
 		emit("added", fields{})
 	}
+}
+
+func withTimeout(timeout string) (context.Context, context.CancelFunc) {
+	if duration(timeout) == 0 {
+		return context.WithCancel(context.Background())
+	}
+	return context.WithTimeout(context.Background(), duration(timeout))
+}
+
+func report(event string, values fields, err error) {
+	if values["error"] = nil; err != nil {
+		values["error"], values["message"] = "other", err.Error()
+	}
+	for name, kind := range map[string]error{"config": election.ErrConfig, "auth": election.ErrAuth, "unavailable": election.ErrUnavailable} {
+		if errors.Is(err, kind) {
+			values["error"] = name
+		}
+	}
+	emit(event, values)
+}
+
+func trigger(job, timeout string) {
+	ctx, cancel := withTimeout(timeout)
+	defer cancel()
+	report("triggered", fields{}, jobs.Trigger(ctx, job))
+}
+
+func tryRun(action, timeout string) {
+	ctx, cancel := withTimeout(timeout)
+	defer cancel()
+	ran, err := leader.TryRun(ctx, func(ctx context.Context, lease *election.Lease) error {
+		emit("trying", fields{"token": lease.FencingToken()})
+		return perform(ctx, action, lease)
+	})
+	report("tried", fields{"ran": ran}, err)
 }
 
 func afterRun(context.Context) error {
@@ -223,8 +272,22 @@ func stall(length time.Duration) {
 
 func execute(command string, words []string) {
 	switch command {
-	case "add":
-		add(words[0], words[1], words[2], words[3], words[4:])
+	case "add", "put":
+		define(command, words[0], words[1], words[2], words[3], strings.Join(words[4:], " "))
+	case "overdue":
+		overdue = election.OverdueAfter(duration(words[0]))
+	case "remove":
+		check(jobs.Remove(words[0]))
+		emit("removed", fields{})
+	case "trigger":
+		go trigger(words[0], words[1])
+	case "try":
+		go tryRun(words[0], words[1])
+	case "close_election":
+		go func() {
+			check(leader.Close())
+			emit("election_closed", fields{})
+		}()
 	case "supervise":
 		check(jobs.Supervise())
 		emit("supervising", fields{})

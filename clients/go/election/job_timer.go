@@ -1,0 +1,107 @@
+package election
+
+import (
+	"container/heap"
+	"time"
+)
+
+const maxTimerSleep = 10 * second // the wall clock can be set at any time
+
+// A jobTimer orders the jobs by the time of their next check, so that a change costs the same with
+// any number of jobs. The mutex of Jobs protects it.
+type jobTimer struct {
+	changed chan struct{} // wakes the goroutine that starts the checks
+	queue   checkQueue    // the jobs that have no check in progress
+	checks  int           // in progress
+	latest  millis        // no check in the queue has ended after this time
+}
+
+// A timerEntry is the timer's state of one job.
+type timerEntry struct {
+	checkedAt, nextCheck millis
+	position             int // in the queue
+	queued, checking     bool
+	stale                bool // the record or the definition may have changed since the last check began
+}
+
+// markStale causes a check now, or after the current one.
+func (t *jobTimer) markStale(one *job) {
+	if one.stale = true; !one.checking {
+		t.push(one, 0)
+		t.wake()
+	}
+}
+
+func (t *jobTimer) wake() {
+	select {
+	case t.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (t *jobTimer) push(one *job, nextCheck millis) {
+	if one.nextCheck = nextCheck; one.stale {
+		one.nextCheck = 0
+	}
+	if one.queued {
+		heap.Fix(&t.queue, one.position)
+	} else {
+		heap.Push(&t.queue, one)
+	}
+}
+
+func (t *jobTimer) pop() *job { return heap.Pop(&t.queue).(*job) }
+
+// untilNext is 0 if a check is due.
+func (t *jobTimer) untilNext(now millis) time.Duration {
+	wait := maxTimerSleep
+	if len(t.queue) > 0 {
+		wait = min(wait, max(0, t.queue[0].nextCheck-now))
+	}
+	return time.Duration(wait) * time.Millisecond
+}
+
+// wasSetBack reports whether a check may have ended after now. The caller must mark those jobs as stale.
+func (t *jobTimer) wasSetBack(now millis) bool {
+	wasSetBack := now < t.latest
+	t.latest = min(t.latest, now)
+	return wasSetBack
+}
+
+func (t *jobTimer) began(one *job) {
+	one.checking, one.stale = true, false
+	t.checks++
+}
+
+func (t *jobTimer) ended(one *job, checkedAt millis) {
+	one.checking, one.checkedAt = false, checkedAt
+	t.checks--
+	t.latest = max(t.latest, checkedAt)
+	t.wake()
+}
+
+// A checkQueue implements [heap.Interface].
+type checkQueue []*job
+
+func (q checkQueue) Len() int { return len(q) }
+
+func (q checkQueue) Less(a, b int) bool { return q[a].nextCheck < q[b].nextCheck }
+
+func (q checkQueue) Swap(a, b int) {
+	q[a], q[b] = q[b], q[a]
+	q[a].position, q[b].position = a, b
+}
+
+func (q *checkQueue) Push(element any) {
+	one := element.(*job)
+	one.position, one.queued = len(*q), true
+	*q = append(*q, one)
+}
+
+func (q *checkQueue) Pop() any {
+	last := len(*q) - 1
+	one := (*q)[last]
+	one.queued = false
+	(*q)[last], *q = nil, (*q)[:last] // the array must not keep a removed job alive
+	return one
+}
