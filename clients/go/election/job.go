@@ -36,6 +36,7 @@ type job struct {
 	timeout      time.Duration
 	cleanedUp    chan struct{} // closed when AfterRun has returned
 	freeSlot     func()        // may be called more than once
+	stopCounting func()        // likewise; exempts a check that waits for the application from the timer's limit
 	unregistered stopwatch     // since a campaign to register the job was lost
 	hadRecord    bool          // a missing record was then lost by the store
 	reported     string        // the last problem, which is logged only once
@@ -88,6 +89,7 @@ func (j *job) tryCheck(ctx context.Context) (millis, error) {
 		select {
 		case slots <- struct{}{}:
 		default:
+			j.stopCounting()
 			select {
 			case slots <- struct{}{}: // a channel serves the longest-waiting sender first
 			case <-j.removed:

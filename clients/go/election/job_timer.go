@@ -5,7 +5,11 @@ import (
 	"time"
 )
 
-const maxTimerSleep = 10 * second // the wall clock can be set at any time
+const (
+	maxTimerSleep = 10 * second // the wall clock can be set at any time
+	maxBusyChecks = 128         // thousands would each open a connection, overload the agent and time out
+	maxBusyTime   = time.Second // so that a slow or silent store does not keep the other jobs waiting
+)
 
 // A jobTimer orders the jobs by the time of their next check, so that a change costs the same with
 // any number of jobs. The mutex of Jobs protects it.
@@ -13,6 +17,7 @@ type jobTimer struct {
 	changed chan struct{} // wakes the goroutine that starts the checks
 	queue   checkQueue    // the jobs that have no check in progress
 	checks  int           // in progress
+	busy    int           // the checks that count toward maxBusyChecks
 	latest  millis        // no check in the queue has ended after this time
 }
 
@@ -52,10 +57,12 @@ func (t *jobTimer) push(one *job, nextCheck millis) {
 
 func (t *jobTimer) pop() *job { return heap.Pop(&t.queue).(*job) }
 
-// untilNext is 0 if a check is due.
+func (t *jobTimer) mayStart() bool { return len(t.queue) > 0 && t.busy < maxBusyChecks }
+
+// untilNext is 0 if a check is due and may start.
 func (t *jobTimer) untilNext(now millis) time.Duration {
 	wait := maxTimerSleep
-	if len(t.queue) > 0 {
+	if t.mayStart() {
 		wait = min(wait, max(0, t.queue[0].nextCheck-now))
 	}
 	return time.Duration(wait) * time.Millisecond
@@ -71,6 +78,7 @@ func (t *jobTimer) wasSetBack(now millis) bool {
 func (t *jobTimer) began(one *job) {
 	one.checking, one.stale = true, false
 	t.checks++
+	t.busy++
 }
 
 func (t *jobTimer) ended(one *job, checkedAt millis) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -128,12 +129,12 @@ func (j *Jobs) startDueChecks(ctx context.Context, allStale bool) time.Duration 
 func (j *Jobs) startLastChecks(ctx context.Context) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for len(j.timer.queue) > 0 {
+	for j.timer.mayStart() {
 		if one := j.timer.pop(); one.removal != nil && one.removal.isPending {
 			j.startCheck(ctx, one)
 		}
 	}
-	return j.timer.checks > 0
+	return j.timer.checks > 0 || len(j.timer.queue) > 0
 }
 
 // startCheck requires the mutex.
@@ -141,8 +142,16 @@ func (j *Jobs) startCheck(ctx context.Context, one *job) {
 	j.timer.began(one)
 	removal := one.removal
 	one.removed = make(chan struct{}, 1)
+	one.stopCounting = sync.OnceFunc(func() {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.timer.busy--
+		j.timer.wake()
+	})
 	go func() {
+		defer time.AfterFunc(maxBusyTime, one.stopCounting).Stop()
 		checkedAt, nextCheck := one.check(ctx, removal)
+		one.stopCounting()
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.timer.ended(one, checkedAt)
