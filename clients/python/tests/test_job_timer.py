@@ -93,7 +93,7 @@ def test_a_check_counts_toward_the_limit_until_it_waits_or_is_slow(
         jobs.add(str(number), "@daily", print)
     timer = jobs._timer
     assert timer._pass() == 1001 and len(timer.checking) == _job_timer._MAX_BUSY
-    timer.stop_counting(jobs._jobs["0"])
+    timer.set_busy(jobs._jobs["0"], False)
     assert timer._pass() == 1001 and len(timer.checking) == _job_timer._MAX_BUSY + 1
     age = 1.0
     assert timer._pass() == 10_000 and len(timer.checking) == _job_timer._MAX_BUSY + 2

@@ -17,13 +17,13 @@ _MIN_RECHECK_INTERVAL = 60.0
 _MAX_SLEEP_MS = 10_000  # the wall clock can be set at any time
 # Thousands of simultaneous checks would time out, because they compete for the interpreter.
 _MAX_BUSY = 128
-_MAX_BUSY_TIME = 1.0  # so that a slow or silent store does not keep the other jobs waiting
+_MAX_STANDSTILL = 1.0  # so that checks that hang do not keep the other jobs waiting
 
 
 class Timer:
     """A pass visits only the jobs that are due or have changed, so its cost is that of one job.
 
-    Any thread can call wake(), stop_counting() and check_all(). One thread calls the other methods.
+    Any thread can call wake(), set_busy() and check_all(). One thread calls the other methods.
     """
 
     def __init__(self, jobs: dict[str, Job], closed: Flag, drop: Callable[[Job], bool]) -> None:
@@ -35,7 +35,8 @@ class Timer:
         self._changed = Flag()  # wakes the timer, which then replaces it
         self._woken: deque[Job] = deque()
         self._due: dict[Job, None] = {}  # waiting for their check, in order
-        self._busy: dict[Job, Stopwatch] = {}  # the checks that count toward the limit, in order
+        self._busy: set[Job] = set()  # the checks that count toward the limit
+        self._progress = Stopwatch()  # since a check has started
         self._queue: list[tuple[int, int, Job]] = []  # a heap, in which entries can be outdated
         self._queued: dict[Job, int] = {}  # the time of the entry that counts
         self._order = itertools.count()
@@ -48,9 +49,13 @@ class Timer:
             self._woken.append(job)
         self._changed.set()
 
-    def stop_counting(self, job: Job) -> None:
-        """Exempt a check from the limit, because it now waits for the application."""
-        if self._busy.pop(job, None) and self._due:
+    def set_busy(self, job: Job, is_busy: bool) -> None:
+        """A check does not count toward the limit while it waits for the application."""
+        if is_busy:
+            self._busy.add(job)
+            return
+        self._busy.discard(job)
+        if self._due:
             self._changed.set()
 
     def check_all(self, *, is_reconnection: bool) -> None:
@@ -108,10 +113,9 @@ class Timer:
         """Return the milliseconds after which another check can start at the latest."""
         while self._due and not self._closed.is_set:
             if len(self._busy) >= _MAX_BUSY:
-                oldest, since = next(iter(self._busy.copy().items()), (None, Stopwatch()))
-                if (left := _MAX_BUSY_TIME - since.elapsed()) > 0 or not oldest:
+                if (left := _MAX_STANDSTILL - self._progress.elapsed()) > 0:
                     return int(1000 * left) + 1
-                self._busy.pop(oldest, None)
+                self._busy.clear()
             if not self._start_check(job := next(iter(self._due))):
                 break
             del self._due[job]
@@ -145,7 +149,7 @@ class Timer:
 
     def _start_check(self, job: Job) -> bool:
         def end() -> None:
-            self._busy.pop(job, None)
+            self._busy.discard(job)
             with self._lock:
                 job.checker = None
                 self.checking.discard(job)
@@ -160,13 +164,14 @@ class Timer:
 
         try:
             self.checking.add(job)
-            self._busy[job] = Stopwatch()
+            self._busy.add(job)
+            self._progress = Stopwatch()
             job.checker = threading.Thread(target=check, name="election-job", daemon=True)
             job.checker.start()
         except (RuntimeError, MemoryError) as error:
             job.checker = None
             self.checking.discard(job)
-            self._busy.pop(job, None)
+            self._busy.discard(job)
             job.log.write(logging.ERROR, "cannot start a thread; retrying", error)
             return False
         return True
