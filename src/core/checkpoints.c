@@ -4,39 +4,18 @@
 
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
+#include "core/checkpoint_text.h"
 
 struct checkpoint_entry {
     struct election_key key;
     struct tree_node order;
+    struct list retired; /* empty unless it is in the table's list */
     /* Until checkpoints_settle() or a read, the request that wrote this entry and the entry that it replaced. */
     const struct election_request *writer;
     struct checkpoint_entry *replaced;
     struct str text;
     char bytes[];
 };
-
-static bool contains(struct str text, const char *part)
-{
-    return memmem(text.p, text.n, part, strlen(part)) != NULL;
-}
-
-/*
- * Looks for the members that job_record_parse() requires. Parsing would be too slow for every write, and a false
- * match only keeps a failed write.
- */
-static bool is_job_record(struct str text)
-{
-    return str_starts(text, STR("{")) && !contains(text, "\"forgotten\":true") &&
-           ((contains(text, "\"job\":") && contains(text, "\"due_at\":")) ||
-            (contains(text, "\"invoked_at\":") && contains(text, "\"finished_at\":") &&
-             contains(text, "\"candidate\":")));
-}
-
-/* Undoing the record of a finished attempt would lose its result, so that a job that has succeeded runs again. */
-static bool may_undo(struct str text)
-{
-    return !is_job_record(text) || contains(text, "\"result\":\"running\"");
-}
 
 static int compare_name(const void *name, const struct tree_node *node)
 {
@@ -48,6 +27,11 @@ static int compare_name(const void *name, const struct tree_node *node)
 static size_t cost_bytes(struct str kind, struct str election, struct str text)
 {
     return CHECKPOINT_OVERHEAD_BYTES + kind.n + election.n + text.n;
+}
+
+static atomic_size_t *account_of(const struct checkpoints *table, const struct checkpoint_entry *entry)
+{
+    return list_is_empty(&entry->retired) ? &table->budget->used_bytes : &table->budget->retired_bytes;
 }
 
 static void make_final(struct checkpoint_entry *entry)
@@ -63,8 +47,9 @@ static void unlink_entry(struct checkpoints *table, struct checkpoint_entry *ent
     tree_remove(&table->ordered, &entry->order, &name, compare_name);
     election_map_remove(&table->by_name, &entry->key);
     if (table->budget != NULL) {
-        table->budget->used_bytes -= cost_bytes(name.kind, name.election, entry->text);
+        *account_of(table, entry) -= cost_bytes(name.kind, name.election, entry->text);
     }
+    list_remove(&entry->retired);
     make_final(entry);
 }
 
@@ -78,6 +63,7 @@ void checkpoints_init(struct checkpoints *table, uint64_t seed)
 {
     election_map_init(&table->by_name, seed);
     table->ordered = NULL;
+    list_init(&table->retired);
     table->budget = NULL;
 }
 
@@ -96,8 +82,12 @@ static struct checkpoint_entry *add(struct checkpoints *table, struct str kind, 
         election_map_add(&table->by_name, sizeof *entry + text.n, kind, election);
     entry->text = str_from(memcpy(entry->bytes, text.p, text.n), text.n);
     tree_insert(&table->ordered, &entry->order, &(struct election_name){kind, election}, compare_name);
+    list_init(&entry->retired);
+    if (checkpoint_is_retired(text)) {
+        list_insert(&table->retired, &entry->retired);
+    }
     if (table->budget != NULL) {
-        table->budget->used_bytes += cost_bytes(kind, election, text);
+        *account_of(table, entry) += cost_bytes(kind, election, text);
     }
     return entry;
 }
@@ -135,13 +125,22 @@ enum err checkpoints_set(struct checkpoints *table, struct election_request *req
     return EA_OK;
 }
 
+const struct election_key *checkpoints_surplus(const struct checkpoints *table)
+{
+    const struct checkpoint_budget *budget = table->budget;
+    bool is_exceeded = budget != NULL && budget->used_bytes + budget->retired_bytes > budget->limit_bytes;
+    return is_exceeded && !list_is_empty(&table->retired)
+               ? &CONTAINER_OF(table->retired.next, struct checkpoint_entry, retired)->key
+               : NULL;
+}
+
 bool checkpoints_settle(struct checkpoints *table, const struct election_request *request, struct str *text)
 {
     struct checkpoint_entry *entry = election_map_find(&table->by_name, request->kind, request->election);
     if (entry == NULL || entry->writer != request) {
         return false;
     }
-    if (request->err == EA_OK || !may_undo(entry->text)) {
+    if (request->err == EA_OK || !checkpoint_may_undo(entry->text)) {
         make_final(entry);
         return false;
     }

@@ -3,12 +3,13 @@
  * from the table of elections, because a checkpoint must last long after its vacant election has been
  * evicted.
  *
- * The caller owns the struct, and the table owns copies of all strings. It is not thread-safe.
+ * The caller owns the struct, which must not move, and the table owns copies of all strings. It is not thread-safe.
  */
 #pragma once
 
 #include <stdatomic.h>
 
+#include "base/list.h"
 #include "base/tree.h"
 #include "core/election_map.h"
 #include "core/request.h"
@@ -18,13 +19,15 @@
 
 /* The memory limit that the tables of several threads share. */
 struct checkpoint_budget {
-    atomic_size_t used_bytes;
+    atomic_size_t used_bytes;    /* without the records of retired jobs */
+    atomic_size_t retired_bytes; /* which can have what the others leave */
     size_t limit_bytes;
 };
 
 struct checkpoints {
     struct election_map by_name;
     struct tree_node *ordered;        /* by kind and election */
+    struct list retired;              /* the records of retired jobs, oldest first */
     struct checkpoint_budget *budget; /* Optional. Set it before the first entry is added. */
 };
 
@@ -39,6 +42,8 @@ void checkpoints_put(struct checkpoints *table, struct str kind, struct str elec
  * The budget rejects only a new checkpoint.
  */
 enum err checkpoints_set(struct checkpoints *table, struct election_request *request);
+/* Returns the election of the oldest retired record if the budget is exceeded, and otherwise NULL. */
+const struct election_key *checkpoints_surplus(const struct checkpoints *table);
 /*
  * Call this when an OP_SET_CHECKPOINT request completes. If it has failed after checkpoints_set(), its write is
  * undone, unless it has been read or replaced, or is a job record without a running attempt. The function then

@@ -2,6 +2,7 @@ core_lib = static_library(
   'core',
   files(
     'checkpoint_page.c',
+    'checkpoint_text.c',
     'checkpoints.c',
     'election_map.c',
     'event.c',

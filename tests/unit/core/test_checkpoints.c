@@ -3,9 +3,11 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
+#include "core/checkpoint_text.h"
 #include "core/checkpoints.h"
 
 static enum err set(struct checkpoints *table, const char *election, const char *text)
@@ -34,6 +36,48 @@ static void a_full_table_accepts_only_updates(void **state)
     checkpoints_fini(&tables[0]);
     checkpoints_fini(&tables[1]);
     assert_int_equal(budget.used_bytes, 0);
+}
+
+#define RETIRED "{\"job\":{\"due_at\":\"2025-03-02T02:00:00.000Z\",\"forgotten\":true}}"
+
+static void only_a_retired_job_record_can_be_deleted(void **state)
+{
+    static const struct {
+        const char *text;
+        bool is_retired;
+    } rows[] = {
+        {RETIRED, true},
+        {"", false},
+        {"[" RETIRED "]", false},
+        {"{\"forgotten\":true}", false},
+        {"{\"job\":{\"forgotten\":true}}", false},
+        {"{\"job\":\"import\",\"due_at\":\"today\",\"forgotten\":true}", false},
+        {"{\"job\":{\"due_at\":\"2025-03-02T02:00:00.000Z\",\"forgotten\":false}}", false},
+        {"{\"job\":{\"due_at\":\"2025-03-02T02:00:00.000Z\",\"error\":\"\\\"forgotten\\\":true\"}}", false},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_int_equal(checkpoint_is_retired(str_of(rows[i].text)), rows[i].is_retired);
+    }
+}
+
+static void retired_records_yield_their_memory_oldest_first(void **state)
+{
+    struct checkpoint_budget budget = {.limit_bytes = 2 * (CHECKPOINT_OVERHEAD_BYTES + 2 + strlen(RETIRED))};
+    struct checkpoints table;
+    checkpoints_init(&table, 1);
+    table.budget = &budget;
+    assert_int_equal(set(&table, "b", RETIRED), EA_OK);
+    assert_int_equal(set(&table, "a", RETIRED), EA_OK);
+    assert_null(checkpoints_surplus(&table));
+    assert_int_equal(budget.used_bytes, 0);
+    assert_int_equal(set(&table, "c", "1"), EA_OK);
+    assert_true(str_eq(checkpoints_surplus(&table)->election, STR("b")));
+    assert_int_equal(set(&table, "b", "listed again"), EA_OK);
+    assert_true(str_eq(checkpoints_surplus(&table)->election, STR("a")));
+    assert_int_equal(set(&table, "a", "listed again"), EA_OK);
+    assert_null(checkpoints_surplus(&table));
+    checkpoints_fini(&table);
+    assert_int_equal(budget.used_bytes + budget.retired_bytes, 0);
 }
 
 static void a_failed_write_is_undone_unless_it_was_read_or_replaced(void **state)
@@ -81,6 +125,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_failed_write_is_undone_unless_it_was_read_or_replaced),
         cmocka_unit_test(a_full_table_accepts_only_updates),
+        cmocka_unit_test(only_a_retired_job_record_can_be_deleted),
+        cmocka_unit_test(retired_records_yield_their_memory_oldest_first),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

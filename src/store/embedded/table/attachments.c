@@ -65,6 +65,15 @@ static void report_checkpoint(const struct lease_table *table, const struct elec
         table, (struct stored_attachment){ATTACHMENT_CHECKPOINT, request->kind, request->election, 0, text});
 }
 
+static void delete_surplus_records(struct lease_table *table)
+{
+    for (const struct election_key *key; (key = checkpoints_surplus(&table->checkpoints)) != NULL;) {
+        report_attachment(
+            table, (struct stored_attachment){ATTACHMENT_CHECKPOINT, key->kind, key->election, 0, STR("")});
+        checkpoints_put(&table->checkpoints, key->kind, key->election, STR(""));
+    }
+}
+
 enum err attachments_set_checkpoint(struct lease_table *table, struct table_entry *lease,
                                     struct election_request *request)
 {
@@ -77,6 +86,7 @@ enum err attachments_set_checkpoint(struct lease_table *table, struct table_entr
         report_position(table, lease);
         return EA_OK;
     }
+    delete_surplus_records(table); /* first, so that this write cannot delete its own record */
     enum err err = checkpoints_set(&table->checkpoints, request);
     if (err != EA_OK) {
         return err;
