@@ -60,6 +60,15 @@ class Write:
 
 
 @dataclasses.dataclass
+class Absence:
+    """From the return of a process's `remove` until the test sends it the job again."""
+    process: Process
+    job: str
+    began: float = math.inf
+    ended: float = math.inf
+
+
+@dataclasses.dataclass
 class History:
     runs: list = dataclasses.field(default_factory=list)
     faults: list = dataclasses.field(default_factory=list)
@@ -67,6 +76,7 @@ class History:
     cancellations: list = dataclasses.field(default_factory=list)
     outputs: list = dataclasses.field(default_factory=list)  # of the commands
     setup: str = "shared"
+    absences: list = dataclasses.field(default_factory=list)
 
 
 def seconds(timestamp):
@@ -169,6 +179,13 @@ def runs_after_a_cancellation(history, stalled):
                 yield f"started after a cancellation: {write.job} on {write.attempt['host']} at {write.attempt['started_at']}"
 
 
+def runs_after_a_removal(history: History) -> Iterator[str]:
+    for write, absence in itertools.product(history.writes, history.absences):
+        is_own = (write.job, write.attempt.get("host")) == (absence.job, absence.process.host)
+        if is_own and absence.began < seconds(write.attempt["started_at"]) < min(absence.ended, absence.process.ended):
+            yield f"started after its removal: {write.job} on {absence.process.host} at {write.attempt['started_at']}"
+
+
 def doubled_retries(history):
     for output in history.outputs:
         if "following the retry" in output and "starting an additional run" in output:
@@ -185,4 +202,5 @@ def false_successes(history):
 def violations(history, stalled):
     """The round itself checks that each job runs again, because it must wait for that."""
     return list(dict.fromkeys([*repeated_runs(history, stalled), *runs_beside_a_living_runner(history, stalled), *runs_during_a_pause(history),
-                               *runs_after_a_cancellation(history, stalled), *doubled_retries(history), *false_successes(history)]))
+                               *runs_after_a_cancellation(history, stalled), *runs_after_a_removal(history), *doubled_retries(history),
+                               *false_successes(history)]))

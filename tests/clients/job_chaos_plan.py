@@ -9,6 +9,7 @@ SETUPS = {"shared": {"memory": 4, "postgres": 1}, "exec": {"redis": 2, "postgres
 FAULTS = {"partition": 4, "freeze": 3, "stall": 3, "outage": 4, "kill": 1, "terminate": 1}
 EXEC_FAULTS = {"freeze": 6, "stall": 6}  # overrides these weights, because only a private agent protects against them
 COMMANDS = {"pause": 2, "cancel": 3, "cancel_all": 1, "resume": 1, "retry": 3}
+CHANGES = {"edit": 3, "removal": 2, "trigger": 2}  # by the replicas themselves
 
 
 @dataclasses.dataclass(frozen=True)
@@ -38,7 +39,7 @@ def pick(rng, weights):
 
 
 class Plan:
-    """Each episode is the time of a job, and then one fault or two in a row. Commands can run beside them."""
+    """Each episode is the time of a job, and then one fault or two in a row. Commands and changes can run beside them."""
 
     def __init__(self, seed, episodes=2, variants=VARIANTS, setups=tuple(SETUPS)):
         rng = random.Random(seed)
@@ -63,6 +64,8 @@ class Plan:
                 self.commands.append(Step(round(rng.uniform(start, at), 2), pick(rng, COMMANDS), rng.randint(2, 4), rng.getrandbits(32)))
             start = int(at) + 3
         self.commands.sort(key=lambda step: step.at)
+        times = sorted(round(rng.uniform(0.2, start - 2), 2) for _ in range(2 * episodes))
+        self.changes = [Step(at, pick(rng, CHANGES), round(rng.uniform(0, 1.5), 2), rng.getrandbits(32)) for at in times]
 
     def behavior(self, job, number):
         """Returns what the function does when the job starts for this time, counted over all replicas."""
@@ -73,4 +76,4 @@ class Plan:
 
     def __str__(self):
         head = f"seed {self.seed}: setup {self.setup}, store {self.store}, max_runs {self.max_runs}, replicas {self.replicas}"
-        return "\n".join(map(str, [head, *self.jobs, *self.faults, *self.commands]))
+        return "\n".join(map(str, [head, *self.jobs, *self.faults, *self.commands, *self.changes]))

@@ -22,7 +22,7 @@ from harness.postgres import Postgres
 from harness.program import BUILD, Program, exits
 from harness.redis import Server
 from job_chaos_agents import PrivateAgent, StoreLink
-from job_chaos_checks import Fault, History, Process, Run, Write
+from job_chaos_checks import Absence, Fault, History, Process, Run, Write
 from job_chaos_plan import TERM_S
 from job_scenario import job_of, lease, stored, timestamp
 
@@ -71,6 +71,7 @@ class Replica(job_programs.Replica):
     def __init__(self, owner, host):
         self.owner, self.state, self.lock = owner, Process(host), threading.Lock()
         self.current = {}  # the run in progress, by job
+        self.absences, self.unconfirmed = {}, collections.deque()  # by job, and until the event `removed`
         link, store = owner.links[host], owner.store_links.get(host)
         self.agent = store and PrivateAgent(store.url, link.url)
         command = [*(self.agent.prefix if self.agent else []), *owner.commands[host]]
@@ -105,6 +106,7 @@ class Round:
         self.jobs = {job.name: job for job in plan.jobs}
         self.history, self.notes, self.found = History(setup=plan.setup), [], []
         self.replicas, self.links, self.starts = {}, {}, collections.Counter()
+        self.table_lock = threading.RLock()  # for `intervals`, which is the application's table of schedules
         self.store_links = {}  # under `exec`, by host
         self.cleanup = contextlib.ExitStack()
         self.zero = time.time()
@@ -113,11 +115,12 @@ class Round:
         """Returns the violations."""
         with self.cleanup:
             self.set_up()
-            operator = threading.Thread(target=self.perform, args=[self.plan.commands])
-            operator.start()
-            self.cleanup.callback(operator.join)
-            self.perform(self.plan.faults)
-            operator.join()
+            with contextlib.ExitStack() as threads:
+                for steps in self.plan.commands, self.plan.changes:
+                    thread = threading.Thread(target=self.perform, args=[steps])
+                    thread.start()
+                    threads.callback(thread.join)
+                self.perform(self.plan.faults)
             self.await_recovery()
             self.found += [f"{host} has exited" for host, replica in self.replicas.items() if not replica.running()]
             for replica in self.replicas.values():  # all at once, because a private agent outlives its replica by a second
@@ -188,12 +191,32 @@ class Round:
 
     def supervise(self, replica):
         for job in self.plan.jobs:
-            replica.send(f"add {job.name} {job.action} 0 0 @every {self.intervals[job.name]}s")
+            self.apply(replica, job)
         replica.send("supervise")
 
+    def apply(self, replica, job):
+        """The replica reads the job's row."""
+        with self.table_lock:
+            if interval := self.intervals[job.name]:
+                replica.absences.pop(job.name, Absence(None, "")).ended = time.time()
+                replica.send(f"put {job.name} {job.action} 0 0 @every {interval}s")
+            elif job.name not in replica.absences:
+                replica.absences[job.name] = absence = Absence(replica.state, job.name)
+                replica.unconfirmed.append(absence)
+                self.history.absences.append(absence)
+                replica.send(f"remove {job.name}")
+
     def on_event(self, replica, event):
-        if event["event"] == "started":
+        if event["event"] == "removed":
+            replica.unconfirmed.popleft().began = time.time()
+        elif event["event"] == "triggered":
+            self.note(f"trigger on {replica.state.host}: {event.get('message') or 'stored'}")
+        elif event["event"] == "error":
+            self.found.append(f"{replica.state.host} rejects a job: {event['message']}")
+        elif event["event"] == "started":
             job = self.jobs[event["job"]]
+            if job.name in replica.current:
+                self.found.append(f"overlaps itself in one process: {replica.current[job.name]}")
             behavior = self.plan.behavior(job, self.starts[job.name])
             self.starts[job.name] += 1
             run = replica.current[job.name] = Run(replica.state, job.name, int(event["at"]), job.action == "obeys", time.time(), hangs=behavior.ending == "hang")
@@ -221,14 +244,17 @@ class Round:
             getattr(self, step.name)(step, random.Random(step.seed))
 
     def await_recovery(self):
-        """Each job must run again, unless hung functions block it."""
+        """Each job must run again, or be retired if it is removed, unless hung functions block it."""
         def has_recovered(job):
             attempt, holder = stored(self.agent, job.name).get("attempt", {}), (lease(self.agent, job.name) or {}).get("leader", "")
+            processes = [replica.state for replica in self.replicas.values()]
+            if not self.intervals[job.name]:  # any one replica can have listed the job again
+                is_blocked = any(checks.may_be_blocked(self.history, job.name, {}, "", [one], self.plan.max_runs) for one in processes)
+                return is_blocked or stored(self.agent, job.name).get("forgotten", not stored(self.agent, job.name))
             if job.interval and any(run.job == job.name and run.started > since for run in list(self.history.runs)):
                 return True
             if not job.interval and (attempt.get("result") == "succeeded" or attempt.get("number", 0) >= LONG_BACKOFF_ATTEMPT):
                 return True
-            processes = [replica.state for replica in self.replicas.values()]
             return checks.may_be_blocked(self.history, job.name, attempt, holder.partition(".")[0], processes, self.plan.max_runs)
 
         def is_working():
@@ -239,7 +265,7 @@ class Round:
         since, waiting = time.time(), self.plan.jobs
         while (waiting := [job for job in waiting if not has_recovered(job)]) or is_working():
             if time.time() > since + RECOVERY_S + min(self.stalled(since, time.time()), 2 * RECOVERY_S):
-                self.found += [f"does not run again: {job.name}, whose lease is {lease(self.agent, job.name)}" for job in waiting]
+                self.found += [f"is neither run again nor retired: {job.name}, whose lease is {lease(self.agent, job.name)}" for job in waiting]
                 return
             time.sleep(0.25)
 
@@ -334,6 +360,32 @@ class Round:
             replica.state.could_store = has_exited and number == signal.SIGTERM and "cannot record the result" not in replica.output
             time.sleep(step.seconds)
             self.supervise(self.launch(replica.state.host))
+
+    # Changes. Each replica applies them with a delay of its own.
+
+    def change(self, step, rng, job, interval):
+        self.note(f"CHANGE of {job.name} to {interval and f'@every {interval}s'}")
+        with self.table_lock:
+            self.intervals[job.name] = interval
+        for host in rng.sample(sorted(self.replicas), len(self.replicas)):
+            self.apply(self.replicas[host], job)
+            time.sleep(rng.uniform(0, step.seconds))
+
+    def edit(self, step, rng):
+        """A rare job whose time has come must still run. A removed job returns."""
+        job = rng.choice([job for job in self.plan.jobs if job.interval or job.once_at < step.at])
+        self.change(step, rng, job, rng.randint(1, 3) if job.interval else rare_time(self.zero + 86400 + rng.randrange(3600), 1)[1])
+
+    def removal(self, step, rng):
+        job = rng.choice([job for job in self.plan.jobs if job.interval])
+        self.change(step, rng, job, None)
+        if rng.random() < 0.5:
+            self.change(step, rng, job, job.interval)
+
+    def trigger(self, step, rng):
+        job, host = self.job_for(rng), rng.choice(sorted(self.replicas))
+        self.note(f"TRIGGER of {job} on {host}")
+        self.replicas[host].send(f"trigger {job} 3000")
 
     # Commands. Each runs beside the faults, and may fail because of them.
 

@@ -8,8 +8,8 @@ import pytest
 import job_chaos_checks as checks
 from harness import sdk
 from harness.program import SEED
-from job_chaos_checks import Fault, History, Process, Run, Write
-from job_chaos_plan import COMMANDS, FAULTS, SETUPS, TERM_S, VARIANTS, Plan
+from job_chaos_checks import Absence, Fault, History, Process, Run, Write
+from job_chaos_plan import CHANGES, COMMANDS, FAULTS, SETUPS, TERM_S, VARIANTS, Plan
 from job_chaos_round import Round
 from job_scenario import is_vacant, owed, timestamp
 
@@ -58,8 +58,8 @@ def test_a_stall_keeps_the_library_from_renewing(rig, start, language: str) -> N
 
 def test_a_seed_determines_its_plan_and_every_step_is_planned():
     assert str(Plan(1)) == str(Plan(1)) != str(Plan(2))
-    names = {step.name for plan in map(Plan, range(50)) for step in plan.faults + plan.commands}
-    assert names == {*FAULTS, *COMMANDS} and all(hasattr(Round, name) for name in names)
+    names = {step.name for plan in map(Plan, range(50)) for step in plan.faults + plan.commands + plan.changes}
+    assert names == {*FAULTS, *COMMANDS, *CHANGES} and all(hasattr(Round, name) for name in names)
     assert {plan.setup for plan in map(Plan, range(50))} == {*SETUPS}
     assert str(Plan(1)) == str(Plan(1, setups=[Plan(1).setup]))
 
@@ -102,6 +102,20 @@ def test_only_a_documented_limit_allows_a_repeat(changes, faults, writes, stall,
 def test_under_exec_a_stall_allows_no_repeat(obeys: bool, fault: str, is_allowed: bool) -> None:
     history = History([dataclasses.replace(FIRST, obeys=obeys), SECOND], [Fault(fault, A, 101, 105)], setup="exec")
     assert (list(checks.repeated_runs(history, lambda *_: 0)) == []) == is_allowed
+
+
+@pytest.mark.parametrize("absence, is_allowed", [
+    (Absence(A, "job", 99), False),
+    (Absence(A, "job", 101), True),
+    (Absence(A, "job", 98, 99), True),
+    (Absence(A, "job"), True),
+    (Absence(A, "other", 99), True),
+    (Absence(B, "job", 99), True),
+    (Absence(Process("a", ended=99), "job", 98), True),
+])
+def test_a_process_starts_no_job_that_it_has_removed(absence: Absence, is_allowed: bool) -> None:
+    history = History(writes=[write("running", 100)], absences=[absence])
+    assert (list(checks.runs_after_a_removal(history)) == []) == is_allowed
 
 
 def cancellation(sent: float, job: str = "job") -> Write:
