@@ -54,7 +54,8 @@ func (j *Jobs) Trigger(ctx context.Context, name string) error {
 	}
 	t := trigger{jobSession: newJobSession(e), now: j.now, unattended: map[millis]stopwatch{}}
 	j.mu.Lock()
-	t.isOwn = j.jobs[name] != nil && j.jobs[name].definition != nil && j.started && !isClosed(j.finished)
+	// It need not have started, because another goroutine may be about to call Run.
+	t.isOwn = j.jobs[name] != nil && j.jobs[name].definition != nil && !isClosed(j.finished)
 	j.mu.Unlock()
 	if err := t.send(ctx); err != nil {
 		return fmt.Errorf("cannot trigger job %q: %w", name, err)
@@ -91,7 +92,7 @@ func (r record) isRunningRetry() bool {
 type trigger struct {
 	jobSession
 	now        func() millis
-	isOwn      bool // this process runs the job, and so registers it
+	isOwn      bool // this process has the job, and so registers it
 	isWriting  bool
 	unattended map[millis]stopwatch // running attempts without a lease, by their start
 }
