@@ -3,7 +3,7 @@ import threading
 
 import pytest
 
-from fault_proxy import delay, disconnect, forward, hang, unavailable, violations
+from fault_proxy import delay, disconnect, forward, hang, replace, unavailable, violations
 from harness.agent import free_port, wait_for
 from harness.postgres import Postgres
 from job_programs import checkpoint
@@ -66,6 +66,18 @@ def test_an_outage_is_an_error_unless_another_agent_works(bare_rig, start):
     assert replica.try_run() is True and is_vacant(bare_rig.agent, "work")
     before = len(bare_rig.proxy.sent("POST"))
     assert replica.try_run() is True and len(bare_rig.proxy.sent("POST")) == before
+
+
+@thorough
+@with_asyncio
+def test_a_vacancy_that_the_queue_keeps_for_another_is_no_outage(bare_rig, start):
+    """An exclusive campaign gets this response if its short wait ends behind another candidate."""
+    undecided = replace(200, '{"elected":false,"leader":"","kind":"default","token":"0","expires_in":0}')
+    bare_rig.proxy.faults["POST"].append(undecided)
+    replica = start("a", bare_rig.proxy.url, exact_name=1)
+    assert replica.try_run() is True
+    bare_rig.proxy.default = undecided
+    assert replica.try_run() == "unavailable"
 
 
 @thorough

@@ -19,6 +19,9 @@ from ._releases import Release
 from ._session import CAMPAIGN_TIMEOUT, Health, Session
 from ._timing import Flag, Stopwatch
 
+_MAX_RESERVATION = 2.0
+_POLL_INTERVAL = 0.05
+
 
 def is_conflict(reply: Reply, name: str, may_have_won: bool) -> bool:
     """Return whether a lost campaign shows that another candidate may be working."""
@@ -125,9 +128,9 @@ class _Try(Session):
         errors: list[ElectionError] = []
         try:
             while len(errors) < self._client.round_length and not stop.is_set:
-                sent, may_have_won, self._may_have_won = Stopwatch(), self._may_have_won, True
+                may_have_won, self._may_have_won = self._may_have_won, True
                 try:
-                    reply = self._send_campaign(0, CAMPAIGN_TIMEOUT, 0, stop)
+                    reply, sent = self._campaign_until_decided(stop)
                 except UnavailableError as error:
                     self._may_have_won = may_have_won or not _was_not_executed(error)
                     errors.append(error)
@@ -152,6 +155,16 @@ class _Try(Session):
             raise errors[0]
         finally:
             errors.clear()  # a cycle through their tracebacks would keep the caller's variables
+
+    def _campaign_until_decided(self, stop: Flag) -> tuple[Reply, Stopwatch]:
+        """An exact name passes through the agent's queue, which can keep a vacancy for another."""
+        began = Stopwatch()
+        while True:
+            sent = Stopwatch()
+            reply = self._send_campaign(0, CAMPAIGN_TIMEOUT, 0, stop)
+            is_decided = reply.elected or reply.leader or reply.blocked
+            if is_decided or began.elapsed() >= _MAX_RESERVATION or stop.wait(_POLL_INTERVAL):
+                return reply, sent
 
     def _lead(self, held: Leadership, work: Callable[[Lease], object], stop: Flag) -> None:
         if not held.lease.is_valid():
