@@ -9,6 +9,11 @@ import (
 	"time"
 )
 
+const (
+	maxReservation    = 2 * time.Second
+	undecidedInterval = 50 * time.Millisecond
+)
+
 // TryRun campaigns once. If that has won, it calls work on this goroutine and resigns, also after a
 // panic. It returns whether the work was called, and the work's error. The work's context is canceled
 // with ctx and when leadership ends. TryRun needs neither Run nor Supervise.
@@ -83,8 +88,8 @@ func (t *try) campaignEverywhere(ctx context.Context) (*Lease, error) {
 }
 
 func (t *try) campaignHere(ctx context.Context) (*Lease, error) {
-	sent, index := t.opts.Clock.start(), t.client.current.Load()
-	r, err := t.sendCampaign(ctx, 0, maxWaitMargin, 0)
+	index := t.client.current.Load()
+	r, sent, err := t.campaignUntilDecided(ctx)
 	if errorIs(err, ErrLost) { // the name is another kind's
 		t.client.advance(index)
 		return nil, fmt.Errorf("%w: %s", ErrConfig, err.Error())
@@ -105,6 +110,19 @@ func (t *try) campaignHere(ctx context.Context) (*Lease, error) {
 	}
 	t.client.skip(index)
 	return nil, fmt.Errorf("%w: no agent grants the lease; it may be in standby", ErrUnavailable)
+}
+
+// campaignUntilDecided also returns the time since its last request. An exact name passes through the
+// agent's queue, which can keep a vacancy for another candidate.
+func (t *try) campaignUntilDecided(ctx context.Context) (reply, stopwatch, error) {
+	for began := t.opts.Clock.start(); ; {
+		sent := t.opts.Clock.start()
+		r, err := t.sendCampaign(ctx, 0, maxWaitMargin, 0)
+		isDecided := r.elected() || r.Leader != "" || r.Blocked != ""
+		if err != nil || isDecided || began() >= maxReservation || !sleep(ctx.Done(), undecidedInterval) {
+			return r, sent, err
+		}
+	}
 }
 
 // isConflict reports whether a lost campaign shows that another candidate may be working.
