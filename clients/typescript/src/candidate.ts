@@ -16,7 +16,7 @@ interface Outcome<T> {
   pauseMs?: number
 }
 
-const isAbort = (error: unknown) => error instanceof Error && error.name === 'AbortError'
+export const isAbort = (error: unknown) => error instanceof Error && error.name === 'AbortError'
 
 /** The election loop (campaign, lead, resign) for one call of `run` or `supervise`. */
 export class Candidate {

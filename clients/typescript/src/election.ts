@@ -9,7 +9,8 @@ import { warnAboutLimits } from './limits.js'
 import { CLOSED_MESSAGE, Monitor } from './monitor.js'
 import { type Leader, lookUp, watch } from './observer.js'
 import { type Config, type ElectionOptions, resolveOptions } from './options.js'
-import { onAbort, sleep } from './timing.js'
+import { onAbort, sleep, startStopwatch } from './timing.js'
+import { Tries } from './tries.js'
 
 /** The state of an election in this process. */
 export interface Status {
@@ -37,6 +38,7 @@ export class Election {
   readonly #lookups: Client // separate, so that renewals never wait on a pool of dead connections
   readonly #monitor: Monitor
   readonly #closed = new AbortController()
+  readonly #tries: Tries
   #running?: { candidate: Candidate; finished: AbortSignal }
 
   /**
@@ -51,7 +53,8 @@ export class Election {
     this.#client = new Client(this.#config, 'lease')
     this.#lookups = new Client(this.#config, 'lookup')
     this.#monitor = new Monitor(this.#config)
-    setMaxListeners(0, this.#closed.signal) // one for each watch
+    this.#tries = new Tries(this.#config, this.#client, this.#monitor, this.#closed.signal)
+    setMaxListeners(0, this.#closed.signal) // one for each watch and each call of tryRun
   }
 
   /**
@@ -82,6 +85,21 @@ export class Election {
    */
   async run<T>(work: Work<T>, { signal }: { signal?: AbortSignal } = {}): Promise<T | undefined> {
     return (await this.#begin((candidate) => candidate.run(work), signal))?.value
+  }
+
+  /**
+   * Campaigns once, calls `work` if that has won, and resigns. A failure of the work rejects the
+   * result, even after its lease was canceled. `signal` cancels the lease. If it is aborted before
+   * the work has started, the result rejects with its reason.
+   *
+   * @returns False only if another candidate has the election, which can be another call in this
+   *   process.
+   * @throws UnavailableError if the agents or the store are unavailable, or in a hold-off.
+   * @throws ConfigError or AuthError if the agents reject the campaign.
+   * @throws ElectionError if the election is closed.
+   */
+  async tryRun(work: Work<unknown>, { signal }: { signal?: AbortSignal } = {}): Promise<boolean> {
+    return this.#tries.run(work, signal)
   }
 
   /**
@@ -136,10 +154,13 @@ export class Election {
     }
     this.#closed.abort()
     this.#lookups.close()
-    if (!this.#running) {
-      this.#client.close()
-    } else if (timeoutMs > 0 && (await sleep(timeoutMs, this.#running.finished))) {
+    if (!this.#running) this.#client.close()
+    if (timeoutMs === 0) return
+    const elapsed = startStopwatch()
+    for (const finished of [this.#running?.finished, ...this.#tries.finished]) {
+      if (!finished || !(await sleep(timeoutMs - elapsed(), finished))) continue
       log('warn', 'close timed out; the lease is held until the work returns or the process exits')
+      return
     }
   }
 

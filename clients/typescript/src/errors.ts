@@ -28,6 +28,9 @@ export const storeOutages = new WeakSet<Error>()
 /** The errors with which an overloaded agent rejected a request without executing it. */
 export const overloads = new WeakSet<Error>()
 
+/** The errors of requests that were never sent, because the connection was refused. */
+export const refusals = new WeakSet<Error>()
+
 /** The errors of event streams that the client's role does not permit. */
 export const forbiddenStreams = new WeakSet<Error>()
 

@@ -21,18 +21,21 @@ export interface Ending {
   thrown?: { error: unknown }
 }
 
+/** The members of a lease that describe the run, and reveal no cancellation. */
+type RunFacts = Pick<Lease, 'lastSuccess' | 'attempt'>
+
 /** Never rejects. */
 export async function call(
   { work, timeoutMs }: Task,
   lease: Lease,
   scheduledAt: Date,
-  lastSuccess: Date | undefined,
+  facts: RunFacts,
 ): Promise<Ending> {
   if (!lease.isValid()) return { result: 'aborted' }
   let used = false
   const step = () =>
     work(
-      viewOf(lease, lastSuccess, () => (used = true)),
+      viewOf(lease, facts, () => (used = true)),
       scheduledAt,
     )
   let thrown
@@ -67,12 +70,13 @@ function isObservable(value: unknown): boolean {
 }
 
 /** Returns the function's view of the lease, which reports the use of any other member. */
-function viewOf(lease: Lease, lastSuccess: Date | undefined, onUse: () => void): Lease {
+function viewOf(lease: Lease, facts: RunFacts, onUse: () => void): Lease {
   const rejection = "checkpoint rejected: a job's checkpoint holds its record"
   const writeCheckpoint = () => Promise.reject(new ConfigError(rejection))
-  return new Proxy(Object.assign(lease, { lastSuccess, writeCheckpoint }), {
+  return new Proxy(Object.assign(lease, facts, { writeCheckpoint }), {
     get(target, member): unknown {
-      if (member !== 'lastSuccess' && Object.hasOwn(target, member)) onUse()
+      const isFact = member === 'lastSuccess' || member === 'attempt'
+      if (!isFact && Object.hasOwn(target, member)) onUse()
       return Reflect.get(target, member)
     },
   })

@@ -1,10 +1,12 @@
-// Notices when `electctl jobs` has changed a record, by observing the elections of a kind.
+// Notices when `electctl jobs` or `trigger` has changed a record, by observing the kind.
 import type { Client } from './client.js'
 import { forbiddenStreams } from './errors.js'
 import { parseObject } from './reply.js'
 import { between, onAbort, sleep, startStopwatch } from './timing.js'
 
-const COMMAND_PREFIX = 'electctl/jobs.'
+/** Follows the process's own name, which a token rule may require. */
+export const TRIGGER_SUFFIX = '.trigger'
+const COMMAND_NAME = /^electctl\/jobs\.|\.trigger\.[0-9a-f]{12}$/
 const LEASE_ENDED: unknown[] = ['resigned', 'expired', 'stepped_down']
 const MAX_SILENCE_MS = 60_000 // an agent sends a keepalive every 15 s
 const MAX_LINE_LENGTH = 64 * 1024
@@ -55,7 +57,7 @@ export function eventParser(listener: Listener): (chunk: string) => void {
     for (const line of lines.filter((one) => one.startsWith('data:'))) {
       const { action, election, leader } = parseObject(line.slice('data:'.length)) ?? {}
       if (action === 'complete') listener.onSnapshot()
-      const isCommand = typeof leader === 'string' && leader.startsWith(COMMAND_PREFIX)
+      const isCommand = typeof leader === 'string' && COMMAND_NAME.test(leader)
       if (isCommand && LEASE_ENDED.includes(action) && typeof election === 'string') {
         listener.onCommand(election)
       }

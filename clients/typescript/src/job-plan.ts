@@ -10,6 +10,7 @@ import {
   errorLine,
   type JobRecord,
   NO_RETRY,
+  RUNNER,
 } from './job-record.js'
 import { Schedule } from './schedule.js'
 import { clamp } from './timing.js'
@@ -26,7 +27,6 @@ const TAKEOVER_DELAY = 5 * SECOND
 const MAX_DEFERRAL = MINUTE
 const MAX_DEFERRAL_GAP = 10 * SECOND
 const HISTORY_LENGTH = 30
-const RUNNER = 'service'
 const HOST_BYTES = 64
 const EXIT_STATUS = { succeeded: 0, failed: 1, aborted: 75, timeout: 124 }
 
@@ -47,9 +47,20 @@ export type Decision =
   | { action: 'register'; record: JobRecord }
   | { action: 'run'; record: Running }
 
+export interface Rules {
+  schedule: Schedule
+  attempts: number
+  /** 0 selects the default. */
+  overdueAfterMs: number
+}
+
 /** One process's view of one job. */
 export class Plan {
   readonly #host: string
+  #rules: Rules
+  #hasNewDeadline = false // since `change`
+  #carried = 0 // a time that was due at `change`, until it is over
+  #returnedAt: number // after a removal, whose retirement may not be stored
   #finished?: number // a scheduled time, in case the record is lost
   #wasListed = false // whether it has read a record that was not retired
   #requestedAt = 0
@@ -61,23 +72,46 @@ export class Plan {
   #seen?: Attempt // the latest one, in case the record is lost
 
   constructor(
-    readonly schedule: Schedule,
+    rules: Rules,
     name: string,
-    readonly attempts: number,
     private addedAt: number,
+    { wasRemoved = false } = {},
   ) {
+    this.#rules = rules
     this.#host = cut(name, HOST_BYTES)
     this.#disruptedAt = addedAt
+    this.#returnedAt = wasRemoved ? addedAt : 0
+  }
+
+  get schedule(): Schedule {
+    return this.#rules.schedule
+  }
+
+  get attempts(): number {
+    return this.#rules.attempts
+  }
+
+  /** Replaces the job's rules as of `now`. A new schedule starts at its next time. */
+  change(rules: Rules, now: number): void {
+    if (rules.schedule.text !== this.schedule.text) {
+      const due = this.latest(now)
+      if (this.addedAt < due && this.#finished !== due) this.#carried = due
+      this.addedAt = now
+    }
+    this.#hasNewDeadline ||= rules.overdueAfterMs !== this.#rules.overdueAfterMs
+    this.#rules = rules
   }
 
   decide(stored: JobRecord | undefined, now: number): Decision {
-    this.addedAt = Math.min(this.addedAt, now) // the clock may have been set back
+    // The clock may have been set back.
+    this.addedAt = Math.min(this.addedAt, now)
+    this.#returnedAt = Math.min(this.#returnedAt, now)
     let scheduled = this.latest(now)
-    let record = this.#registered(this.#withDueRun(stored ?? EMPTY_RECORD, now), scheduled)
-    record = this.#postponed(record, scheduled)
-    // A process that starts lists a retired job again. An old replica must not do that.
+    let record = stored ?? EMPTY_RECORD
     if (stored && !stored.forgotten) this.#wasListed = true
-    else if (!this.#wasListed) record = { ...record, forgotten: false }
+    record = this.#hasReturned(record) ? asNew(record) : this.#withDueRun(record, now)
+    record = this.#registered(this.#withCarriedRun(record, now), scheduled)
+    record = this.#withDeadline(this.#postponed(record, scheduled), scheduled)
     if (!this.#hasLostAttempt(record.attempt, now)) this.#seen = record.attempt
 
     // Only shortly after a scheduled time, so that a process whose own clock is far behind does not
@@ -99,12 +133,14 @@ export class Plan {
 
     const until = Math.min(this.next(now), now + CHECK_INTERVAL, Math.max(startAt, pausedUntil))
     if (until <= now) return { action: 'run', record: this.#start(trusted, scheduled, now) }
-    return record === stored ? { action: 'wait', until } : { action: 'register', record }
+    if (record === stored) return { action: 'wait', until }
+    return { action: 'register', record: { ...record, forgotten: false } }
   }
 
-  /** Records that a request has failed, or that the process has started its checks. */
-  disrupted(now: number): void {
-    this.#disruptedAt = now
+  /** Sets the time of the process's last failed request, or else of its start. */
+  disrupted(time: number): void {
+    if (time === this.#disruptedAt) return
+    this.#disruptedAt = time
     this.#takeoverAt = Infinity
   }
 
@@ -142,7 +178,7 @@ export class Plan {
     const attempt = { ...run.attempt, result, status, durationMs, error: errorLine(error) }
     const { period, host, startedAt } = attempt
     const succeeded = result === 'succeeded'
-    let record = this.#registered(stored ?? run, startedAt)
+    let record: JobRecord = { ...this.#registered(stored ?? run, startedAt), forgotten: false }
     const last = record.attempt
     if (isFinished(record, period)) return undefined
     if (!last || last.period < period) {
@@ -191,6 +227,11 @@ export class Plan {
     return this.schedule.next(Math.floor(time / SECOND)) * SECOND
   }
 
+  /** A process that adds a retired job lists it again. An old replica must not do that. */
+  #hasReturned({ forgotten, nextAt }: JobRecord): boolean {
+    return (forgotten === true && !this.#wasListed) || (nextAt > 0 && nextAt <= this.#returnedAt)
+  }
+
   /** Turns the run that another schedule still owes into a request, which outlasts it. */
   #withDueRun(record: JobRecord, now: number): JobRecord {
     if (record.schedule === this.schedule.text || record.runner !== RUNNER || record.forgotten) {
@@ -201,7 +242,9 @@ export class Plan {
     const trusted = withoutFuture(record, now)
     const changedAt = Math.max(this.addedAt, trusted.attempt?.period ?? 0)
     try {
-      const other = new Plan(new Schedule(record.schedule), this.#host, this.attempts, changedAt)
+      const schedule = new Schedule(record.schedule)
+      const rules = { schedule, attempts: this.attempts, overdueAfterMs: 0 }
+      const other = new Plan(rules, this.#host, changedAt)
       const due = other.latest(changedAt)
       const isOpen = other.#isOwed(trusted, due) && other.#startAt(trusted, due) !== Infinity
       // dueAt depends on the zone data.
@@ -212,6 +255,27 @@ export class Plan {
       if (error instanceof ConfigError) return record // this host may lack the time zone
       throw error
     }
+  }
+
+  /** Like `#withDueRun`, but the record may never have had the previous schedule. */
+  #withCarriedRun(record: JobRecord, now: number): JobRecord {
+    const due = this.#carried
+    if (!due) return record
+    const trusted = withoutFuture(record, now)
+    const isOver = isFinished(trusted, due) || isAbandoned(record, due)
+    if (isOver || this.#startAt(trusted, due) === Infinity) this.#carried = 0
+    return record.requestedAt < this.#carried ? { ...record, requestedAt: due } : record
+  }
+
+  /** Applies another `overdueAfterMs` to the next run, unless the job is behind. */
+  #withDeadline(record: JobRecord, scheduled: number): JobRecord {
+    // Releases before 1.3 take an early due time for a missed run, unless that run is finished.
+    const isSafe = this.#rules.overdueAfterMs > 0 && isFinished(record, scheduled)
+    if (record.forgotten || !(isSafe || this.#hasNewDeadline)) return record
+    const last = record.attempt
+    const isBehind = record.nextAt !== this.next(scheduled) || (last && last.result !== 'succeeded')
+    const dueAt = this.#dueAt(scheduled, last)
+    return isBehind || dueAt === record.dueAt ? record : { ...record, dueAt }
   }
 
   /** Returns the same object if the job needs no registration. */
@@ -238,10 +302,12 @@ export class Plan {
   #isOwed(record: JobRecord, scheduled: number): boolean {
     const { attempt, dueAt, nextAt } = record
     if (this.#finished === scheduled || isFinished(record, scheduled)) return false
-    if (this.#hasRunEarlier(record, scheduled)) return false
+    if (this.#hasRunEarlier(record, scheduled) || isAbandoned(record, scheduled)) return false
     if (this.addedAt < scheduled || attempt?.period === scheduled) return true
     if (nextAt > 0 && nextAt <= scheduled) return true // dueAt includes the last run's duration
-    return dueAt < this.#dueAt(scheduled)
+    const following = this.next(scheduled)
+    if (nextAt === following && following < dueAt) return false // it may be another deadline
+    return dueAt < Math.min(this.#defaultDeadline(following), this.#dueAt(scheduled))
   }
 
   /**
@@ -296,7 +362,8 @@ export class Plan {
     }
     const requestedAt = record.requestedAt >= scheduled ? record.requestedAt : 0
     const nextAt = this.next(now)
-    return this.#withRetry(withAttempt({ ...record, nextAt, requestedAt }, attempt))
+    const listed = { ...record, nextAt, requestedAt, forgotten: false }
+    return this.#withRetry(withAttempt(listed, attempt))
   }
 
   /** Records what follows a failure. The start does so too, because the process can die. */
@@ -310,8 +377,13 @@ export class Plan {
   /** Returns when the first run after `time` is overdue. */
   #dueAt(time: number, last?: Attempt): number {
     const next = this.next(time)
-    const lateness = clamp((this.next(next) - next) / 2, MIN_LATENESS, MAX_LATENESS)
-    return next + lateness + (last?.durationMs ?? 0)
+    const { overdueAfterMs } = this.#rules
+    if (overdueAfterMs) return next + overdueAfterMs
+    return this.#defaultDeadline(next) + (last?.durationMs ?? 0)
+  }
+
+  #defaultDeadline(scheduled: number): number {
+    return scheduled + clamp((this.next(scheduled) - scheduled) / 2, MIN_LATENESS, MAX_LATENESS)
   }
 }
 
@@ -319,15 +391,23 @@ function backoffEnd({ number, startedAt, durationMs }: Attempt): number {
   return startedAt + durationMs + SECOND * 5 ** clamp(number - 1, 0, MAX_BACKOFF_EXPONENT)
 }
 
-function pauseAfter(sinceScheduled: number): number {
-  return clamp(Math.floor(sinceScheduled / 10), SECOND, 5 * SECOND)
+/** Returns the time between two tries of something that has been due for this long. */
+export function pauseAfter(elapsed: number): number {
+  return clamp(Math.floor(elapsed / 10), SECOND, 5 * SECOND)
+}
+
+/** Drops what the job owes. Its success and its pause stay, so that no run starts by mistake. */
+function asNew(record: JobRecord): JobRecord {
+  const isOpen = record.attempt && record.attempt.result !== 'succeeded'
+  const settled = isOpen ? withAttempt(record, undefined) : record
+  return { ...settled, ...NO_RETRY, forgotten: false, dueAt: 0 }
 }
 
 /** Replaces the attempt, and moves the old one into the history and the last failure. */
-function withAttempt(record: JobRecord, attempt: Attempt): Running {
+function withAttempt<A extends Attempt | undefined>(record: JobRecord, attempt: A) {
   const last = record.attempt
   let { lastFailure, history } = record
-  if (last && last.period !== attempt.period) {
+  if (last && last.period !== attempt?.period) {
     history = (history + historyLetter(last, lastFailure)).slice(-HISTORY_LENGTH)
   }
   if (last && last.result !== 'succeeded') {
@@ -349,6 +429,11 @@ function withoutFuture({ success, attempt, ...rest }: JobRecord, now: number): J
     success: success && success.invokedAt <= limit ? success : undefined,
     attempt: attempt && attempt.period <= limit ? attempt : undefined,
   }
+}
+
+/** Whether the time had failed before the job was retired and added again. */
+function isAbandoned({ attempt, forgotten, lastFailure }: JobRecord, scheduled: number): boolean {
+  return !attempt && !forgotten && lastFailure?.period === scheduled
 }
 
 function isSame(attempt: Attempt, other: Attempt | undefined): boolean {

@@ -3,6 +3,7 @@
 // Times are Unix times in milliseconds, and 0 if they are unknown.
 import { ElectionError } from './errors.js'
 
+export const RUNNER = 'service'
 const CANDIDATE_BYTES = 240
 const ERROR_BYTES = 120
 const SHORT_ERROR_BYTES = 40
@@ -30,7 +31,7 @@ export interface Attempt {
 }
 
 export interface JobRecord {
-  /** Only read, so every write clears it. */
+  /** Retired, so lists and alerts omit the job. */
   forgotten?: boolean
   schedule: string
   /** The job is overdue after this time. */
@@ -156,6 +157,7 @@ function toJson({ success, ...job }: JobRecord): string {
     job: {
       schedule: job.schedule,
       due_at: formatTime(job.dueAt),
+      forgotten: job.forgotten || undefined,
       runner: job.runner || undefined,
       next_at: optionalTime(job.nextAt),
       requested_at: optionalTime(job.requestedAt),

@@ -6,6 +6,10 @@ export class Slots {
 
   constructor(private readonly limit: number) {}
 
+  get isFull(): boolean {
+    return this.#queue.length >= this.limit
+  }
+
   /**
    * Calls `use` with a slot, or resolves to undefined once `stop` is aborted. The slot is free
    * again when `use` calls `free` or settles.

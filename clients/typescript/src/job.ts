@@ -4,8 +4,10 @@ import { randomInt } from 'node:crypto'
 import type { Client } from './client.js'
 import { ConfigError, ElectionError, messageOf, UnavailableError } from './errors.js'
 import type { Task } from './job-call.js'
-import type { Plan } from './job-plan.js'
+import type { Definition } from './job-definition.js'
+import { Plan } from './job-plan.js'
 import { RecordError } from './job-record.js'
+import { Removal } from './job-removal.js'
 import { Run } from './job-run.js'
 import { JobSession } from './job-session.js'
 import type { Slots } from './job-slots.js'
@@ -28,19 +30,35 @@ export interface Runtime {
   canceled: AbortSignal
   slots: Slots
   errorMessages: boolean
-  /** Informs every job, because one that waits for a slot sends no request during an outage. */
-  onOutage(): void
+  /**
+   * The time of the last failed request, or else of the start. It is shared, because a job that
+   * waits for a slot sends no request during an outage.
+   */
+  disruptedAt: number
+  /** A check now waits for the application, and not for an agent. */
+  onWaiting(job: Job): void
 }
 
-/** One scheduled job: reads its record, and holds its lease only to register it or to run it. */
+/**
+ * One scheduled job: reads its record, and holds its lease only to register, run or retire it.
+ * The object outlasts the job's replacements, so that their runs cannot overlap.
+ */
 export class Job {
   readonly monitor: Monitor
   readonly session: JobSession
+  /** Exists after the first `put`, and does not change during a run. */
+  plan!: Plan
+  /** The latest one, unless the job is removed. */
+  definition?: Definition
+  removal?: Removal
   /** A command may have changed the record since the last check began. */
   isStale = false
   /** The current run, until `afterRun` has settled. */
   run?: Run
   #lease?: Lease // the first one of the current check
+  #isChecking = false
+  #changes: { definition: Definition; wasRemoved: boolean }[] = [] // not yet in the plan
+  #slotWait?: AbortController
   #freeSlot?: () => void
   #wait = { since: 0, until: 0 } // from the end of the last check to the next one
   #unregistered?: Stopwatch // since a campaign to register the job was lost
@@ -48,17 +66,37 @@ export class Job {
   #reported = '' // the last problem, which is logged only once
 
   constructor(
+    readonly name: string,
     readonly config: Config,
     readonly client: Client,
-    readonly plan: Plan,
-    readonly task: Task,
     readonly runtime: Runtime,
   ) {
     this.monitor = new Monitor(config)
     this.monitor.onRequestFailed = (error) => {
-      if (error instanceof UnavailableError) runtime.onOutage()
+      if (error instanceof UnavailableError) runtime.disruptedAt = Date.now()
     }
     this.session = new JobSession(config, client, this.monitor, runtime.closed)
+  }
+
+  put(definition: Definition): void {
+    this.#changes.push({ definition, wasRemoved: this.removal !== undefined })
+    this.definition = definition
+    this.removal = undefined
+    this.isStale = true
+    if (!this.#isChecking) this.#adoptChanges()
+  }
+
+  /** Replaces only the function, which needs no check. */
+  setTask(task: Task): void {
+    this.definition &&= { ...this.definition, task }
+  }
+
+  remove(): void {
+    this.#changes = []
+    this.definition = undefined
+    this.removal = new Removal(Date.now())
+    this.isStale = true
+    this.#slotWait?.abort() // the retirement must not wait for the runs of other jobs
   }
 
   /** Whether the caller is part of the current run, which may be waiting for it. */
@@ -75,14 +113,33 @@ export class Job {
   async check(): Promise<void> {
     const began = Date.now()
     this.isStale = false
-    const until = await this.#check().catch((error: unknown) => this.failed(error))
+    this.#isChecking = true
+    const { removal } = this
+    const step = removal ? removal.advance(this, began) : this.#check()
+    const until = await step.catch((error: unknown) => this.failed(error))
     await this.run?.cleanup // afterRun must not overlap the next run
     if (this.#lease && current.delete(this.#lease) && current.size === 0) context.disable()
     this.run = this.#lease = undefined
+    this.#isChecking = false
+    this.#adoptChanges()
     const now = Date.now()
     const jitter = randomInt(MAX_JITTER_MS + 1)
     const since = Math.max(began, now) // the clock may have been set back after the decision
-    this.#wait = { since, until: (until ?? now + this.plan.pause(now)) + jitter }
+    this.#wait = { since, until: (until ?? now + (removal ?? this.plan).pause(now)) + jitter }
+  }
+
+  #adoptChanges(): void {
+    for (const { definition, wasRemoved } of this.#changes.splice(0)) {
+      const { rules, addedAt } = definition
+      if (this.plan && !wasRemoved) this.plan.change(rules, addedAt)
+      else this.plan = new Plan(rules, this.config.name, addedAt, { wasRemoved })
+    }
+  }
+
+  /** Returns undefined if the check must not act. After a change, the next one is due. */
+  #currentTask(): Task | undefined {
+    const isOutdated = this.runtime.closed.aborted || this.#changes.length > 0
+    return isOutdated ? undefined : this.definition?.task
   }
 
   /** Resolves to the time of the next check, or to undefined for a pause. */
@@ -90,15 +147,25 @@ export class Job {
     const first = await this.#read()
     if (first.action === 'wait') return first.until
     if (first.action === 'register') return this.#campaign(false)
-    return this.runtime.slots.take(this.runtime.closed, async (waited, free) => {
-      this.#freeSlot = free
-      // After a wait, another process has probably run the job, and a read costs less.
-      const decision = waited ? await this.#read() : first
-      return decision.action === 'wait' ? decision.until : this.#campaign(true)
-    })
+    if (this.removal) return undefined
+    const { slots, closed } = this.runtime
+    const wait = (this.#slotWait = new AbortController())
+    const unsubscribe = onAbort(closed, () => wait.abort())
+    if (slots.isFull) this.runtime.onWaiting(this)
+    try {
+      return await slots.take(wait.signal, async (waited, free) => {
+        this.#freeSlot = free
+        // After a wait, another process has probably run the job, and a read costs less.
+        const decision = waited ? await this.#read() : first
+        return decision.action === 'wait' ? decision.until : this.#campaign(true)
+      })
+    } finally {
+      unsubscribe()
+    }
   }
 
   async #read() {
+    this.#adoptChanges()
     const record = await this.session.readRecord()
     const decision = this.plan.decide(record, Date.now())
     if (record) this.#hadRecord = true
@@ -110,8 +177,10 @@ export class Job {
   }
 
   async #campaign(mayRun: boolean): Promise<number | undefined> {
+    const task = this.#currentTask()
+    if (!task) return undefined
     try {
-      const lease = await this.session.acquire(this.task.timeoutMs)
+      const lease = await this.session.acquire(task.timeoutMs)
       if (lease) return await context.run(lease, () => this.#hold(lease, mayRun))
       if (this.#hadRecord || this.session.lease) return undefined
       if ((this.#unregistered ??= startStopwatch())() < this.config.termMs) return undefined
@@ -136,9 +205,12 @@ export class Job {
   async #act(lease: Lease, mayRun: boolean): Promise<number | undefined> {
     const { plan, session } = this
     // Another process may have acted between the first read and the campaign.
-    const decision = plan.decideAsLeader(await session.readRecord(lease.remaining), Date.now())
+    const latest = await session.readRecord(lease.remaining)
+    plan.disrupted(this.runtime.disruptedAt)
+    const decision = plan.decideAsLeader(latest, Date.now())
     if (decision.action === 'wait') return decision.until
-    if (this.runtime.closed.aborted || !lease.isValid()) return undefined
+    const task = this.#currentTask()
+    if (!task || !lease.isValid()) return undefined
     if (decision.action === 'run') {
       if (!mayRun) return Date.now()
       // Another job can block the event loop during the write.
@@ -146,7 +218,10 @@ export class Job {
     }
     await session.writeRecord(decision.record, lease.remaining)
     this.#reported = ''
-    if (decision.action === 'run') this.run = new Run(this, decision.record, lease)
+    if (decision.action === 'run') {
+      this.run = new Run(this, task, decision.record, lease)
+      this.runtime.onWaiting(this)
+    }
     const stored = this.run ? await this.run.perform(this.#freeSlot) : decision.record
     if (!stored) return undefined
     const next = plan.decide(stored, Date.now())

@@ -1,25 +1,31 @@
 import { setMaxListeners } from 'node:events'
-import { inspect } from 'node:util'
+import { inspect, isDeepStrictEqual } from 'node:util'
 
 import { Client } from './client.js'
-import { ConfigError, ElectionError, messageOf } from './errors.js'
+import { ConfigError, ElectionError } from './errors.js'
 import { Job, type Runtime } from './job.js'
 import type { JobWork } from './job-call.js'
 import { followCommands } from './job-commands.js'
-import { Plan } from './job-plan.js'
+import {
+  checkCount,
+  checkFunction,
+  parseRules,
+  resolveJobOptions,
+  type ScheduledJobOptions,
+} from './job-definition.js'
 import { Slots } from './job-slots.js'
+import { Timer } from './job-timer.js'
+import { Trigger } from './job-trigger.js'
 import { warnAboutLimits } from './limits.js'
 import { CLOSED_MESSAGE } from './monitor.js'
 import { type Config, createLog, type ElectionOptions, pathOf, resolveOptions } from './options.js'
-import { DAY_FIELDS_WARNING, Schedule } from './schedule.js'
+import { DAY_FIELDS_WARNING } from './schedule.js'
 import { WORST_PRIORITY } from './session.js'
-import { onAbort, sleep, startStopwatch, type Stopwatch } from './timing.js'
-import { checkLimit } from './watchdog.js'
+import { onAbort, sleep } from './timing.js'
 
 const CLOSE_TIMEOUT_MS = 30 * 60_000
 const SLOW_CLOSE_MS = 5000
-const MIN_RECHECK_INTERVAL_MS = 60_000
-const MAX_SLEEP_MS = 10_000 // the wall clock can be set at any time
+const TRIGGER_TIMEOUT_MS = 10_000
 const ELECTION_ONLY = [
   'graceMs',
   'priority',
@@ -38,15 +44,6 @@ export interface JobsOptions extends Omit<ElectionOptions, (typeof ELECTION_ONLY
   maxRuns?: number
   /** Stores the first line of an error's message in the job's record, and not only its type. */
   errorMessages?: boolean
-}
-
-export interface JobOptions {
-  /** The time zone of the schedule, such as `Europe/Berlin`. Default: UTC. */
-  zone?: string
-  /** The maximum number of starts for one scheduled time. Default: 7. */
-  attempts?: number
-  /** Can end the process. Runs the function under `lease.watchdog` with this limit. */
-  timeoutMs?: number
 }
 
 /** The state of one job in this process. */
@@ -71,15 +68,15 @@ export class Jobs {
   readonly #options: JobsOptions
   readonly #config: Config
   readonly #client: Client // supplies the bearer token to the jobs' clients
-  readonly #jobs = new Map<string, Job>()
+  readonly #jobs = new Map<string, Job>() // also the removed ones, until they are retired
   readonly #closed = new AbortController()
   readonly #canceled = new AbortController()
   readonly #finished = new AbortController()
   readonly #runtime: Runtime
+  readonly #timer = new Timer(this.#jobs, this.#closed.signal, (job) => this.#drop(job))
   #started = false
-  #changed = new AbortController() // wakes the timer, which then replaces it
-  #missedCommands = false
-  #rechecked?: Stopwatch // since a reconnection caused a check of all jobs
+  #observed = false // the event stream has had a snapshot, or the store is local
+  #storeReached = false
 
   /**
    * Validates the options without contacting an agent.
@@ -100,7 +97,8 @@ export class Jobs {
       canceled: this.#canceled.signal,
       slots: new Slots(maxRuns ?? Infinity),
       errorMessages,
-      onOutage: () => this.#disrupted(),
+      disruptedAt: 0,
+      onWaiting: (job) => this.#timer.stopCounting(job),
     }
     this.#config = {
       ...resolveOptions('jobs', { ...rest, priority: WORST_PRIORITY }),
@@ -111,42 +109,61 @@ export class Jobs {
   }
 
   /**
-   * Adds a job, which completes once per scheduled time across all processes.
+   * Adds a job, which completes once per scheduled time across all processes. Like {@link put} and
+   * {@link remove}, it can be called at any time, also from a job.
    *
    * @param name The name of the job, and of its election.
    * @param schedule A cron expression with five fields, a name such as `@daily`, or `@every 30s`.
    * @throws ConfigError if an argument is invalid, or the name is in use.
-   * @throws ElectionError if the jobs are already running.
    */
-  add(name: string, schedule: string, work: JobWork, options: JobOptions = {}): void {
-    if (this.#started) {
-      throw new ElectionError('the jobs are already running; add every job before that')
+  add(name: string, schedule: string, work: JobWork, options: ScheduledJobOptions = {}): void {
+    if (this.#jobs.get(name)?.definition) {
+      throw new ConfigError(`name: job "${name}" has already been added`)
     }
-    const { zone, attempts = 7, timeoutMs, ...unknown } = options
-    const [misspelled] = Object.keys(unknown)
-    if (misspelled) throw new ConfigError(`unknown option "${misspelled}"`)
-    const { kind } = this.#config
-    const { logger, afterRun } = this.#options
-    const path = pathOf(kind, name, 'name')
-    const config = { ...this.#config, path, log: createLog(`${kind}/${name}`, logger) }
-    if (this.#jobs.has(name)) throw new ConfigError(`name: job "${name}" has already been added`)
-    checkFunction('work', work)
-    checkCount('attempts', attempts)
-    if (timeoutMs !== undefined) checkLimit('timeoutMs', timeoutMs)
-    let times, plan
+    this.#put(name, schedule, work, options)
+  }
+
+  /**
+   * Like {@link add}, but replaces a job of the same name. A current run finishes with its old
+   * function, and a run that is already due is kept. If only the function differs, no request is
+   * sent.
+   */
+  put(name: string, schedule: string, work: JobWork, options: ScheduledJobOptions = {}): void {
+    this.#put(name, schedule, work, options)
+  }
+
+  /**
+   * Starts no further run of the job in this process. A current run finishes. The record is retired
+   * in the background, even if this process has never had the job.
+   */
+  remove(name: string): void {
+    const job = this.#jobs.get(name) ?? this.#newJob(name, this.#configOf(name))
+    if (job.removal) return
+    job.remove()
+    this.#timer.wake(job)
+  }
+
+  /**
+   * Requests a run now, and resolves once the request is stored. Any replica can run it. If the
+   * last run has failed, it is retried with new attempts. If the job is running, this waits for up
+   * to `timeoutMs`, by default 10 seconds, for the run to end. `signal` rejects it with its reason.
+   *
+   * @throws ConfigError if there is no such job.
+   * @throws UnavailableError or AuthError if every endpoint fails. The request may be stored.
+   * @throws ElectionError if the job is paused or still running. No run was requested.
+   */
+  async trigger(
+    name: string,
+    { timeoutMs = TRIGGER_TIMEOUT_MS, signal }: { timeoutMs?: number; signal?: AbortSignal } = {},
+  ): Promise<void> {
+    checkTimeout(timeoutMs)
+    const isOwn = this.#isRunning() && this.#jobs.get(name)?.definition !== undefined
+    const options = { isOwn, timeoutMs, signal }
     try {
-      times = new Schedule(schedule, zone)
-      plan = new Plan(times, config.name, attempts, Date.now())
-      plan.decide(undefined, Date.now()) // throws if no time matches in this zone
-    } catch (error) {
-      throw new ConfigError(`invalid schedule for job "${name}": ${messageOf(error)}`)
+      await new Trigger(name, this.#configOf(name), this.#client, options).send()
+    } finally {
+      this.#onCommand(name) // a request can be stored despite an error
     }
-    warnAboutLimits(config, name)
-    const fields = times.dayFieldsWarning(Math.floor(Date.now() / 1000))
-    if (fields) config.log('warn', DAY_FIELDS_WARNING, fields)
-    const task = { work, timeoutMs, afterRun }
-    const client = new Client(config, 'lease', this.#client)
-    this.#jobs.set(name, new Job(config, client, plan, task, this.#runtime))
   }
 
   /**
@@ -157,8 +174,12 @@ export class Jobs {
   supervise(): void {
     if (this.#isRunning()) throw new ElectionError('the jobs are already running')
     this.#started = true
-    if (this.#closed.signal.aborted) this.#config.log('warn', CLOSED_MESSAGE)
-    void this.#serve().finally(() => this.#finished.abort())
+    if (this.#closed.signal.aborted) {
+      this.#config.log('warn', CLOSED_MESSAGE)
+      this.#finished.abort()
+    } else {
+      void this.#serve().finally(() => this.#finished.abort())
+    }
   }
 
   /** Like {@link supervise}, but resolves once the jobs have closed. `signal` closes them. */
@@ -171,15 +192,20 @@ export class Jobs {
 
   /** Returns the state of the jobs in this process. Sends no request. */
   status(): JobsStatus {
-    const statusOf = ({ plan, monitor: { lastError, lastErrorTime } }: Job): JobStatus => ({
-      nextTime: new Date(plan.next(Date.now())),
-      lastError,
-      lastErrorTime,
-    })
+    const now = Math.floor(Date.now() / 1000)
+    const jobs: [string, JobStatus][] = []
+    this.#storeReached ||= this.#observed && this.#jobs.size === 0
+    for (const [name, { definition, monitor }] of this.#jobs) {
+      const { lastContact, lastError, lastErrorTime } = monitor
+      if (lastContact) this.#storeReached = true
+      if (!definition) continue
+      const nextTime = new Date(definition.rules.schedule.next(now) * 1000)
+      jobs.push([name, { nextTime, lastError, lastErrorTime }])
+    }
     return {
       running: this.#isRunning(),
-      storeReached: [...this.#jobs.values()].some((job) => job.monitor.lastContact),
-      jobs: Object.fromEntries([...this.#jobs].map(([name, job]) => [name, statusOf(job)])),
+      storeReached: this.#storeReached,
+      jobs: Object.fromEntries(jobs),
     }
   }
 
@@ -189,13 +215,46 @@ export class Jobs {
    * does not wait.
    */
   async close({ timeoutMs = CLOSE_TIMEOUT_MS }: { timeoutMs?: number } = {}): Promise<void> {
-    if (!(timeoutMs >= 0)) {
-      throw new ConfigError(`timeoutMs: must be 0 or more, got ${inspect(timeoutMs)}`)
-    }
+    checkTimeout(timeoutMs)
     this.#closed.abort()
     if (!this.#isRunning()) return
     const stopped = this.#waitForRuns(timeoutMs)
     if (![...this.#jobs.values()].some((job) => job.isCaller())) await stopped
+  }
+
+  #put(name: string, schedule: string, work: JobWork, options: ScheduledJobOptions): void {
+    const settings = { schedule, ...resolveJobOptions(options) }
+    const config = this.#configOf(name)
+    checkFunction('work', work)
+    const task = { work, timeoutMs: settings.timeoutMs, afterRun: this.#options.afterRun }
+    const known = this.#jobs.get(name)
+    if (known && isDeepStrictEqual(known.definition?.settings, settings)) return known.setTask(task)
+    const rules = parseRules(name, settings)
+    const job = known ?? this.#newJob(name, config)
+    job.put({ settings, rules, task, addedAt: Date.now() })
+    this.#timer.wake(job)
+    warnAboutLimits(config, name)
+    const fields = rules.schedule.dayFieldsWarning(Math.floor(Date.now() / 1000))
+    if (fields) config.log('warn', DAY_FIELDS_WARNING, fields)
+  }
+
+  #configOf(name: string): Config {
+    const { kind } = this.#config
+    const path = pathOf(kind, name, 'name')
+    return { ...this.#config, path, log: createLog(`${kind}/${name}`, this.#options.logger) }
+  }
+
+  #newJob(name: string, config: Config): Job {
+    const job = new Job(name, config, new Client(config, 'lease', this.#client), this.#runtime)
+    this.#jobs.set(name, job)
+    return job
+  }
+
+  /** Forgets a removed job whose record needs no further check. */
+  #drop(job: Job): void {
+    this.#jobs.delete(job.name)
+    if (job.monitor.lastContact) this.#storeReached = true
+    job.client.close()
   }
 
   #isRunning(): boolean {
@@ -204,62 +263,30 @@ export class Jobs {
 
   /** Checks each job when it is due. Resolves once closed, and after the last check. */
   async #serve(): Promise<void> {
-    const checks = new Map<Job, Promise<void>>()
-    this.#disrupted()
-    if (this.#jobs.size > 0 && !this.#config.local) this.#followCommands()
-    onAbort(this.#closed.signal, () => this.#changed.abort())
-    while (!this.#closed.signal.aborted) {
-      this.#changed = new AbortController()
-      if (this.#missedCommands && (this.#rechecked?.() ?? Infinity) >= MIN_RECHECK_INTERVAL_MS) {
-        this.#missedCommands = false
-        this.#rechecked = startStopwatch()
-        this.#markAllStale()
-      }
-      let sleepMs = MAX_SLEEP_MS
-      for (const job of this.#jobs.values()) {
-        if (checks.has(job)) continue
-        const waitMs = job.msUntilCheck(Date.now())
-        if (waitMs > 0) {
-          sleepMs = Math.min(sleepMs, waitMs)
-          continue
-        }
-        const check = job.check().finally(() => {
-          checks.delete(job)
-          this.#changed.abort()
-        })
-        checks.set(job, check)
-      }
-      await sleep(sleepMs, this.#changed.signal)
-    }
-    void this.#reportSlowClose()
-    await Promise.all(checks.values())
+    this.#runtime.disruptedAt = Date.now()
+    if (this.#config.local) this.#observed = true
+    else this.#followCommands()
+    onAbort(this.#closed.signal, () => void this.#reportSlowClose())
+    await this.#timer.run()
     for (const job of this.#jobs.values()) job.client.close()
-  }
-
-  #disrupted(): void {
-    const now = Date.now()
-    for (const job of this.#jobs.values()) job.plan.disrupted(now)
   }
 
   #followCommands(): void {
     const config = { ...this.#config, path: `/elections/${encodeURIComponent(this.#config.kind)}` }
-    let snapshots = 0
     void followCommands(new Client(config, 'lookup', this.#client), this.#closed.signal, {
-      onCommand: (name) => {
-        const job = this.#jobs.get(name)
-        if (job) job.isStale = true
-        this.#changed.abort()
-      },
+      onCommand: (name) => this.#onCommand(name),
       onSnapshot: () => {
-        if (snapshots++ > 0) this.#missedCommands = true
-        else this.#markAllStale() // does not count as a reconnection
-        this.#changed.abort()
+        this.#timer.checkAll({ isReconnection: this.#observed })
+        this.#observed = true
       },
     })
   }
 
-  #markAllStale(): void {
-    for (const job of this.#jobs.values()) job.isStale = true
+  #onCommand(name: string): void {
+    const job = this.#jobs.get(name)
+    if (!job) return
+    job.isStale = true
+    this.#timer.wake(job)
   }
 
   async #reportSlowClose(): Promise<void> {
@@ -280,12 +307,7 @@ export class Jobs {
   }
 }
 
-function checkCount(option: string, value: number): void {
-  if (Number.isInteger(value) && value >= 1) return
-  throw new ConfigError(`${option}: must be an integer of at least 1, got ${inspect(value)}`)
-}
-
-function checkFunction(option: string, value: unknown): void {
-  if (typeof value === 'function') return
-  throw new ConfigError(`${option}: must be a function, got ${typeof value}`)
+function checkTimeout(timeoutMs: number): void {
+  if (timeoutMs >= 0) return
+  throw new ConfigError(`timeoutMs: must be 0 or more, got ${inspect(timeoutMs)}`)
 }

@@ -1,5 +1,6 @@
 import { ElectionError } from './errors.js'
 import { isRetiredRecord } from './job-record.js'
+import { requireCheckpoint } from './limits.js'
 import type { Config } from './options.js'
 import { sleepAcrossSuspend, startStopwatch, type Stopwatch } from './timing.js'
 import { guard } from './watchdog.js'
@@ -53,6 +54,7 @@ function inMemory(): CheckpointStore {
   return {
     read: () => Promise.resolve(stored),
     write(value) {
+      requireCheckpoint(value, false)
       stored = value
       return Promise.resolve(true)
     },
@@ -62,7 +64,7 @@ function inMemory(): CheckpointStore {
 /**
  * One period of leadership. Its members can be destructured.
  * A lease that you construct, for example in a unit test, is valid until you cancel it, and keeps
- * its checkpoint in memory.
+ * its checkpoint in memory. It rejects the checkpoints that an agent would.
  */
 export class Lease {
   readonly #controller = new AbortController()
@@ -81,12 +83,16 @@ export class Lease {
   /** The scheduled time of the job's last success. Undefined before that, and outside a job. */
   readonly lastSuccess?: Date
 
+  /** The number of the job's attempt for its scheduled time, from 1. Outside a job, 1. */
+  readonly attempt: number
+
   /** @param fencingToken A number that is greater than the token of every earlier leader. */
   constructor(
     readonly fencingToken: number,
-    options?: { lastSuccess?: Date },
+    options?: { lastSuccess?: Date; attempt?: number },
   ) {
     this.lastSuccess = options?.lastSuccess
+    this.attempt = options?.attempt ?? 1
   }
 
   /** Whether the work may continue. Unlike `signal`, correct while the event loop is blocked. */

@@ -58,7 +58,7 @@ function apply(election: string, method: string, body: Fields, isCheckpoint: boo
     lastToken = Math.max(lastToken + 1, Date.now() * 1000)
     const granted = { leader: body.candidate, metadata: body.metadata, token: String(lastToken) }
     leases.set(election, granted)
-    return { ...granted, elected: true }
+    return { ...granted, elected: true, expires_in: body.term }
   }
   if (method === 'GET' && isCheckpoint) {
     if (checkpoints.has(election)) return { value: checkpoints.get(election) }

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 
-import { ConfigError, Election, ElectionError, Jobs, Lease } from 'election-agent-client'
+import { AuthError, ConfigError, Election, ElectionError, Jobs, Lease, UnavailableError } from 'election-agent-client'
 
 const options = Object.fromEntries(process.argv.slice(2).map((argument) => argument.split('=')))
 const realNow = Date.now
@@ -38,6 +38,11 @@ async function perform(action, lease) {
   if (action === 'panic') throw 'out of paper'
   if (action === 'close') await jobs.close()
   if (action === 'checkpoint') await assert.rejects(lease.writeCheckpoint('mine'), ConfigError)
+  if (action === 'write') await lease.writeCheckpoint('mine')
+  if (action === 'leave') {
+    jobs.remove('report')
+    jobs.add('successor', '@every 1s', jobFunction('successor', 'return'))
+  }
   if (action === 'deaf') lease.signal.addEventListener('abort', () => emit('canceled'))
   while (!opened && (action === 'deaf' || (action === 'gate' && lease.isValid()))) await sleep(20)
   if (action === 'read' || action === 'block_log') {
@@ -78,26 +83,56 @@ const shared = { name: options.name, termMs: Number(options.term), exactName: 'e
 const jobs = new Jobs({ afterRun, maxRuns: numberOrDefault(options.max_runs), errorMessages: 'error_messages' in options, ...shared })
 const election = new Election('work', { graceMs: numberOrDefault(options.grace), ...shared })
 
+function jobFunction(job, action) {
+  return async (lease, scheduledAt) => {
+    const at = scheduledAt.getTime() / 1000
+    const token = action === 'unaware' || action === 'ignores' ? null : lease.fencingToken
+    emit('started', { job, at, token, last_success: lease.lastSuccess ? lease.lastSuccess / 1000 : null, attempt: lease.attempt, action })
+    if (action === 'obeys' || action === 'ignores') return awaitEnd(job, at, () => action === 'ignores' || lease.isValid())
+    const unchecked = action === 'unaware' || action === 'fenced'
+    while (unchecked && !opened) await sleep(20)
+    await perform(action, lease)
+    if (unchecked || lease.isValid()) emit('completed', { job, at })
+  }
+}
+
+function define(method, job, action, attempts, timeout, ...schedule) {
+  const settings = { attempts: numberOrDefault(attempts), timeoutMs: numberOrDefault(timeout), overdueAfterMs: numberOrDefault(options.overdue) }
+  try {
+    jobs[method](job, schedule.join(' '), jobFunction(job, action), settings)
+    emit('added')
+  } catch (error) {
+    if (!(error instanceof ElectionError)) throw error
+    emit('error', { message: error.message })
+  }
+}
+
+async function report(event, call) {
+  try {
+    emit(event, { ran: await call, error: null })
+  } catch (error) {
+    const kinds = new Map([[ConfigError, 'config'], [AuthError, 'auth'], [UnavailableError, 'unavailable']])
+    emit(event, { error: kinds.get(error.constructor) ?? 'other', message: String(error) })
+  }
+}
+
 const commands = {
-  add(job, action, attempts, timeout, ...schedule) {
-    async function run(lease, scheduledAt) {
-      const at = scheduledAt.getTime() / 1000
-      const token = action === 'unaware' || action === 'ignores' ? null : lease.fencingToken
-      emit('started', { job, at, token, last_success: lease.lastSuccess ? lease.lastSuccess / 1000 : null })
-      if (action === 'obeys' || action === 'ignores') return awaitEnd(job, at, () => action === 'ignores' || lease.isValid())
-      const unchecked = action === 'unaware' || action === 'fenced'
-      while (unchecked && !opened) await sleep(20)
-      await perform(action, lease)
-      if (unchecked || lease.isValid()) emit('completed', { job, at })
-    }
-    try {
-      jobs.add(job, schedule.join(' '), run, { attempts: numberOrDefault(attempts), timeoutMs: numberOrDefault(timeout) })
-      emit('added')
-    } catch (error) {
-      if (!(error instanceof ElectionError)) throw error
-      emit('error', { message: error.message })
-    }
+  add: (...words) => define('add', ...words),
+  put: (...words) => define('put', ...words),
+  overdue: (duration) => (options.overdue = duration),
+  remove(job) {
+    jobs.remove(job)
+    emit('removed')
   },
+  trigger: (job, timeout) => report('triggered', jobs.trigger(job, { timeoutMs: numberOrDefault(timeout) })),
+  try(action, timeout) {
+    function locked(lease) {
+      emit('trying', { token: lease.fencingToken })
+      return perform(action, lease)
+    }
+    return report('tried', election.tryRun(locked, { signal: Number(timeout) ? AbortSignal.timeout(Number(timeout)) : undefined }))
+  },
+  close_election: () => election.close().then(() => emit('election_closed')),
   supervise() {
     jobs.supervise()
     emit('supervising')

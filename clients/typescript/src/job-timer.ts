@@ -1,0 +1,127 @@
+// Starts the check of each job when it is due.
+import type { Job } from './job.js'
+import { TimeQueue } from './time-queue.js'
+import { onAbort, sleep, startStopwatch, type Stopwatch } from './timing.js'
+
+const MIN_RECHECK_INTERVAL_MS = 60_000
+const MAX_SLEEP_MS = 10_000 // the wall clock can be set at any time
+// Thousands of simultaneous checks would each open a connection, and time out together.
+const MAX_BUSY = 128
+const MAX_BUSY_MS = 1000 // so that a slow or silent store does not keep the other jobs waiting
+
+/** A pass visits only the jobs that are due or have changed, so its cost is that of one job. */
+export class Timer {
+  readonly #woken = new Set<Job>()
+  readonly #queue = new TimeQueue<Job>()
+  readonly #due = new Set<Job>() // waiting for their check, in order
+  readonly #checking = new Set<Job>()
+  readonly #busy = new Map<Job, Stopwatch>() // the checks that count toward the limit, in order
+  #changed = new AbortController() // wakes the timer, which then replaces it
+  #lastNow = 0
+  #missedCommands = false
+  #rechecked?: Stopwatch // since a reconnection caused a check of all jobs
+
+  /** @param drop Deletes a job from `jobs` once its removal is final. */
+  constructor(
+    private readonly jobs: ReadonlyMap<string, Job>,
+    private readonly closed: AbortSignal,
+    private readonly drop: (job: Job) => void,
+  ) {}
+
+  /** Reports a new job, or one whose time has changed. */
+  wake(job: Job): void {
+    this.#woken.add(job)
+    this.#changed.abort()
+  }
+
+  /** Exempts a check from the limit, because it now waits for the application. */
+  stopCounting(job: Job): void {
+    if (this.#busy.delete(job) && this.#due.size > 0) this.#changed.abort()
+  }
+
+  checkAll({ isReconnection }: { isReconnection: boolean }): void {
+    if (isReconnection) this.#missedCommands = true
+    else this.#markAllStale()
+    this.#changed.abort()
+  }
+
+  /** Resolves once the jobs are closed, and after the last check. */
+  async run(): Promise<void> {
+    onAbort(this.closed, () => this.#changed.abort())
+    while (!this.closed.aborted) {
+      const { signal } = (this.#changed = new AbortController())
+      await sleep(this.#pass(), signal)
+    }
+    await this.#finish()
+  }
+
+  /** Returns the milliseconds until the next pass. */
+  #pass(): number {
+    if (this.#missedCommands && (this.#rechecked?.() ?? Infinity) >= MIN_RECHECK_INTERVAL_MS) {
+      this.#missedCommands = false
+      this.#rechecked = startStopwatch()
+      this.#markAllStale()
+    }
+    const now = Date.now()
+    const wasSetBack = now < this.#lastNow // the queue's times then no longer apply
+    this.#lastNow = now
+    for (const job of this.#queue.takeUntil(wasSetBack ? Infinity : now)) this.#woken.add(job)
+    for (const job of this.#woken) this.#visit(job, now)
+    this.#woken.clear()
+    return Math.min(this.#startDueChecks(), this.#queue.next - Date.now(), MAX_SLEEP_MS)
+  }
+
+  #visit(job: Job, now: number): void {
+    if (this.#checking.has(job) || this.#due.has(job)) return
+    this.#queue.delete(job)
+    if (job.removal?.isFinal) return this.drop(job)
+    const waitMs = job.msUntilCheck(now)
+    if (waitMs > 0) this.#queue.set(job, now + waitMs)
+    else this.#due.add(job)
+  }
+
+  /** Waits for the checks, and gives one more to each removal that is not stored. */
+  async #finish(): Promise<void> {
+    this.#due.clear()
+    for (const job of this.jobs.values()) this.#woken.add(job)
+    for (;;) {
+      const { signal } = (this.#changed = new AbortController())
+      for (const job of this.#woken) {
+        if (job.removal?.isPending && !this.#checking.has(job)) this.#due.add(job)
+      }
+      this.#woken.clear()
+      const sleepMs = this.#startDueChecks()
+      if (this.#checking.size === 0) return
+      // Canceled work may never settle, and must not keep the process alive.
+      await sleep(sleepMs, signal, { ref: false })
+    }
+  }
+
+  /** Returns the milliseconds after which another check can start at the latest. */
+  #startDueChecks(): number {
+    for (const job of this.#due) {
+      if (this.#busy.size >= MAX_BUSY) {
+        const [[oldest, age]] = this.#busy
+        const leftMs = MAX_BUSY_MS - age()
+        if (leftMs > 0) return leftMs
+        this.#busy.delete(oldest)
+      }
+      this.#due.delete(job)
+      this.#checking.add(job)
+      this.#busy.set(job, startStopwatch())
+      void job.check().finally(() => {
+        this.#checking.delete(job)
+        this.#busy.delete(job)
+        this.wake(job)
+      })
+    }
+    return Infinity
+  }
+
+  #markAllStale(): void {
+    for (const job of this.jobs.values()) {
+      job.isStale = true
+      this.#woken.add(job)
+    }
+  }
+}
