@@ -66,7 +66,8 @@ export class Removal {
     try {
       const lease = await session.acquireBriefly()
       if (!lease) return false
-      const stored = await session.readRecord(() => (runtime.closed.aborted ? 0 : lease.remaining()))
+      const retryForMs = () => (runtime.closed.aborted ? 0 : lease.remaining())
+      const stored = await session.readRecord(retryForMs)
       if (job.removal !== this) return false
       const record = retired(stored)
       if (record) await session.writeRecord(record)

@@ -7,7 +7,7 @@ const MIN_RECHECK_INTERVAL_MS = 60_000
 const MAX_SLEEP_MS = 10_000 // the wall clock can be set at any time
 // Thousands of simultaneous checks would each open a connection, and time out together.
 const MAX_BUSY = 128
-const MAX_BUSY_MS = 1000 // so that a slow or silent store does not keep the other jobs waiting
+const MAX_STANDSTILL_MS = 1000 // so that checks that hang do not keep the other jobs waiting
 
 /** A pass visits only the jobs that are due or have changed, so its cost is that of one job. */
 export class Timer {
@@ -15,7 +15,8 @@ export class Timer {
   readonly #queue = new TimeQueue<Job>()
   readonly #due = new Set<Job>() // waiting for their check, in order
   readonly #checking = new Set<Job>()
-  readonly #busy = new Map<Job, Stopwatch>() // the checks that count toward the limit, in order
+  readonly #busy = new Set<Job>() // the checks that count toward the limit
+  #lastStart = 0 // of a check, on the monotonic clock
   #changed = new AbortController() // wakes the timer, which then replaces it
   #lastNow = 0
   #missedCommands = false
@@ -101,14 +102,14 @@ export class Timer {
   #startDueChecks(): number {
     for (const job of this.#due) {
       if (this.#busy.size >= MAX_BUSY) {
-        const [[oldest, age]] = this.#busy
-        const leftMs = MAX_BUSY_MS - age()
+        const leftMs = this.#lastStart + MAX_STANDSTILL_MS - performance.now()
         if (leftMs > 0) return leftMs
-        this.#busy.delete(oldest)
+        this.#busy.clear()
       }
       this.#due.delete(job)
       this.#checking.add(job)
-      this.#busy.set(job, startStopwatch())
+      this.#busy.add(job)
+      this.#lastStart = performance.now()
       void job.check().finally(() => {
         this.#checking.delete(job)
         this.#busy.delete(job)

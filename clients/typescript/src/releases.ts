@@ -31,7 +31,7 @@ export async function release(config: Config, client: Client, body: object): Pro
       return error instanceof NotLeaderError || (!(error instanceof UnavailableError) && giveUp())
     }
   }
-  for (let tries = 0; tries < config.endpoints.length; tries++) if (await attempt()) return
+  for (let left = config.endpoints.length; left > 0; left--) if (await attempt()) return
   if (pending.size >= MAX_PENDING) return // the oldest are the likeliest to have a lease
   if (pending.add(attempt).size === 1) void retryPending()
 }

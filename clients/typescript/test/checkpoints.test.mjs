@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { setImmediate as settle } from 'node:timers/promises'
 
-import { ConfigError, Election } from 'election-agent-client'
+import { ConfigError, Election, Lease } from 'election-agent-client'
 import { sequenceAfter } from '../dist/checkpoint.js'
 import { requireCheckpoint } from '../dist/limits.js'
 import { WriteQueue } from '../dist/write-queue.js'
@@ -16,6 +16,16 @@ test('a value is checked before it is sent', () => {
     const check = () => requireCheckpoint(text.repeat(times).slice(0, cut ? -1 : undefined), local)
     if (error) assert.throws(check, (e) => e instanceof ConfigError && e.message.includes(error))
     else check()
+  }
+})
+
+test('a constructed lease rejects what an agent would', async () => {
+  for (const { text, times, cut, error } of table.writes.filter(({ local }) => !local)) {
+    const [lease, value] = [new Lease(1), text.repeat(times).slice(0, cut ? -1 : undefined)]
+    const write = lease.writeCheckpoint(value)
+    if (error) await assert.rejects(write, (e) => e instanceof ConfigError && e.message.includes(error))
+    else await write
+    assert.equal(await lease.readCheckpoint(), error ? undefined : value)
   }
 })
 

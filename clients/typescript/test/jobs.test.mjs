@@ -42,6 +42,10 @@ test('invalid arguments name their cause', async ({ options }) => {
     [() => jobs.add('a', '@daily'), /work: must be a function/],
     [() => jobs.add('a', undefined, assert.fail), /invalid schedule for job "a": must be a string/],
     [() => jobs.add('a', '@daily', assert.fail, { timezone: 'UTC' }), /unknown option "timezone"/],
+    [() => jobs.put('a', '@daily', assert.fail, { overdueAfterMs: 0 }), /overdueAfterMs: must be/],
+    [() => jobs.remove(''), /name: must be a string/],
+    [() => jobs.trigger('a', { timeoutMs: -1 }), /timeoutMs: must be 0 or more/],
+    [() => jobs.trigger('a'), /there is no job "a"/],
     [() => jobs.close({ timeoutMs: NaN }), /timeoutMs: must be 0 or more/],
     [() => new Lease(1).watchdog('60', assert.fail), /watchdog: must be a positive number/],
   ]) {
@@ -122,6 +126,7 @@ test('after a cancellation, only a function that cannot know of it succeeds', as
   for (const [use, expected] of [
     [() => {}, 'succeeded'],
     [({ lastSuccess }) => lastSuccess, 'succeeded'],
+    [({ attempt }) => attempt, 'succeeded'],
     [(lease) => lease, 'succeeded'],
     [(lease) => assert.ok(lease instanceof Lease), 'succeeded'],
     [({ fencingToken }) => fencingToken, 'aborted'],
@@ -221,6 +226,8 @@ test('commands are found in an event stream, however it is split', () => {
     data('resigned', 'c', 1),
     data('resigned', 'd', 'electctl/jobs.1'),
     data('expired', 'e', 'electctl/jobs.1'),
+    data('resigned', 'f', 'web.trigger.0123456789ab'),
+    data('resigned', 'g', 'web.trigger.example.0123456789ab'),
     '',
   ].join('\r\n\r\n')
   for (let size = 1; size <= stream.length; size *= 2) {
@@ -231,7 +238,7 @@ test('commands are found in an event stream, however it is split', () => {
     })
     for (let start = 0; start < stream.length; start += size)
       parse(stream.slice(start, start + size))
-    assert.deepEqual(seen, ['*', 'd', 'e'])
+    assert.deepEqual(seen, ['*', 'd', 'e', 'f'])
     assert.throws(() => parse('x'.repeat(70_000)), /too large/)
   }
 })
