@@ -16,7 +16,10 @@ import type { Config } from './options.js'
 import { release } from './releases.js'
 import type { Reply } from './reply.js'
 import { MAX_MARGIN_MS, Session } from './session.js'
-import { onAbort, startStopwatch } from './timing.js'
+import { onAbort, sleep, startStopwatch } from './timing.js'
+
+const MAX_RESERVATION_MS = 2000
+const POLL_INTERVAL_MS = 50
 
 /** Whether a lost campaign shows that another candidate may be working. */
 export function isConflict({ leader, blocked }: Reply, name: string, mayHaveWon: boolean): boolean {
@@ -107,15 +110,12 @@ class Try {
 
   /** Resolves to undefined after a conflict. */
   async #campaign(body: object): Promise<Lease | undefined> {
-    const { client, stop: signal } = this
-    const [index, sent] = [client.index, startStopwatch()]
-    const reply = await client
-      .call({ method: 'POST', body, timeoutMs: MAX_MARGIN_MS, signal })
-      .catch((error: Error) => {
-        const wasNotExecuted = overloads.has(error) || refusals.has(error)
-        this.#mayHaveWon ||= error instanceof UnavailableError && !wasNotExecuted
-        throw error
-      })
+    const { index } = this.client
+    const { reply, sent } = await this.#campaignUntilDecided(body).catch((error: Error) => {
+      const wasNotExecuted = overloads.has(error) || refusals.has(error)
+      this.#mayHaveWon ||= error instanceof UnavailableError && !wasNotExecuted
+      throw error
+    })
     this.monitor.requestSucceeded()
     if (reply.elected) {
       const lease = this.#session.newLease(reply.token)
@@ -124,8 +124,21 @@ class Try {
       return lease
     }
     if (isConflict(reply, this.#session.name, this.#mayHaveWon)) return undefined
-    client.skip(index)
+    this.client.skip(index)
     throw new UnavailableError('no agent grants the lease; it may be in standby')
+  }
+
+  /** An exact name passes through the agent's queue, which can keep a vacancy for another. */
+  async #campaignUntilDecided(body: object) {
+    const { client, stop: signal } = this
+    const elapsed = startStopwatch()
+    for (;;) {
+      const sent = startStopwatch()
+      const reply = await client.call({ method: 'POST', body, timeoutMs: MAX_MARGIN_MS, signal })
+      const isDecided = reply.elected || reply.leader || reply.blocked
+      const isOver = isDecided || elapsed() >= MAX_RESERVATION_MS
+      if (isOver || !(await sleep(POLL_INTERVAL_MS, signal))) return { reply, sent }
+    }
   }
 
   /** Renews until the work has settled. */
