@@ -1,4 +1,5 @@
 """Programs that were written against a release work with today's libraries, and its libraries and agent work beside today's."""
+import itertools
 import re
 import shutil
 import time
@@ -13,7 +14,7 @@ from harness.previous import SAMPLE, extract_release, released, released_file
 from harness.shard_workers import SOURCES, VARIANTS, Group
 from harness.version import VERSION
 from job_programs import Replica, Slot, checkpoint
-from job_scenario import completions, has_result, lease, listed, owed, stored
+from job_scenario import completions, has_result, lease, listed, owed, stored, timestamp
 from scenario import TERM, ask
 
 pytestmark = pytest.mark.thorough
@@ -151,6 +152,29 @@ def test_released_and_current_libraries_share_jobs(bare_rig, language, release, 
     times = completions(replicas)
     assert len(times) == len(set(times)) and len(completions(replicas, "later")) == 1
     assert [replica.messages for replica in replicas] == [[], [], []] and {row["state"] for row in listed(agent).values()} == {"ok"}
+
+
+@pytest.mark.parametrize("release", SAMPLE)
+def test_a_rollback_after_deadlines_triggers_and_removals_starts_no_run(bare_rig, language, release, start, tmp_path):
+    """The released library takes an early deadline for a missed run, unless the latest time has succeeded."""
+    agent, slot, jobs = bare_rig.agent, Slot(3600), ("unused", "triggered", "removed")
+    (command,) = programs_with_released_library(release, language, tmp_path, replica_path(language))
+    old, rolled_back = (Replica(command, agent.url, name="old") for _ in range(2))
+    bare_rig.programs += [old, rolled_back]
+    new = start("new")
+    new.send("overdue 60000")
+    for replica, job in itertools.product((old, new, rolled_back), jobs):
+        replica.add(job, slot.schedule)
+    old.supervise()
+    wait_for(lambda: len(listed(agent)) == 3, "the registrations")
+    assert [completions([old], job) for job in jobs] == [[]] * 3
+
+    assert new.supervise().remove("removed").trigger("triggered")["error"] is None
+    wait_for(lambda: stored(agent, "triggered")["due_at"] == timestamp(slot.at + 60) and "removed" not in listed(agent), "the changes")
+    completions([new])
+    rolled_back.add("tick", "@every 1s").supervise()
+    rolled_back.wait_for(lambda: len(rolled_back.times("completed", "tick")) >= 2 and len(listed(agent)) == 4, "the checks")
+    assert [completions([rolled_back], job) for job in jobs] == [[]] * 3 and rolled_back.messages == []
 
 
 @pytest.mark.timed
