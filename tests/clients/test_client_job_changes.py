@@ -143,8 +143,9 @@ def test_remove_starts_no_run_that_waits_for_a_slot(bare_rig, start):
     replica.expect("started")
     replica.add("report", slot.schedule)
     wait_for(lambda: any(job_of(request) == "report" for request in bare_rig.proxy.sent("GET")), "the check")
-    replica.remove().send("open")
+    replica.remove()
     is_retired(agent)
+    replica.send("open")
     assert completions([replica]) == []
 
 
@@ -300,6 +301,18 @@ def test_trigger_wakes_another_replica_and_names_each_obstacle(bare_rig, start):
     proxy.default = unavailable
     assert web.trigger(timeout=200)["error"] == "unavailable"
     assert len(set(completions([worker]))) == 2 and "requested_at" not in stored(agent) and is_vacant(agent)
+
+
+@thorough
+@every_language
+def test_trigger_does_not_wait_out_an_outage_that_begins_under_its_lease(bare_rig, start):
+    """The term is so long that waiting for it fails the test."""
+    agent, proxy = bare_rig.agent, bare_rig.proxy
+    owed(agent, seconds=3600)
+    proxy.default = lambda exchange: (unavailable if exchange.command in ("PUT", "DELETE") else forward)(exchange)
+    assert start("web", proxy.url).trigger(timeout=2000)["error"] == "unavailable" and not is_vacant(agent)
+    proxy.default = forward
+    wait_for(lambda: is_vacant(agent), "the resignation")
 
 
 @thorough

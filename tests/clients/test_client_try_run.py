@@ -83,7 +83,7 @@ def test_a_vacancy_that_the_queue_keeps_for_another_is_no_outage(bare_rig, start
 @thorough
 @with_asyncio
 def test_a_rejection_is_an_error(bare_rig, start):
-    assert start("a", term=1).try_run() == "config"
+    assert start("a", term=50).try_run() == "config"
     assert start("a", bare_rig.new_agent(AUTH_TOKENS_FILE=bare_rig.tokens_file(s3cret="candidate default *")).start().url).try_run() == "auth"
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from . import _connections
@@ -74,8 +75,7 @@ class Trigger:
         try:
             while True:
                 try:
-                    wait = min(max(timeout - began.elapsed(), 0), _MAX_WAIT)
-                    if not (obstacle := self._try(wait, cancel)):
+                    if not (obstacle := self._try(lambda: timeout - began.elapsed(), cancel)):
                         return
                     if began.elapsed() >= timeout or cancel.wait(_POLL_INTERVAL):
                         raise self._refusal(obstacle)
@@ -90,7 +90,7 @@ class Trigger:
         finally:
             self._pool.close()
 
-    def _try(self, wait: float, cancel: Flag) -> str | None:
+    def _try(self, left: Callable[[], float], cancel: Flag) -> str | None:
         """Return why the request has to wait, or None if the job has one."""
         session = self._session
         if not (first := self._read()):
@@ -101,7 +101,7 @@ class Trigger:
             return _UNATTENDED
         try:
             follows = is_running_retry(first)
-            if not (lease := session.acquire_briefly(cancel, 0 if follows else wait)):
+            if not session.acquire_briefly(cancel, 0 if follows else min(left(), _MAX_WAIT)):
                 if not session.rival:
                     raise UnavailableError("cannot take the lease; the agent may be in standby")
                 return None if follows else f'its lease is held by "{session.rival}"'
@@ -112,12 +112,12 @@ class Trigger:
                 return _UNATTENDED
             if record := self._requested(stored):
                 self._is_writing = True
-                session.write_record(record, lease.remaining)
+                session.write_record(record, lambda: min(left(), session.remaining()))
             return None
         except LeaseLostError:
             raise UnavailableError("the lease ended before the request was stored") from None
         finally:
-            session.release(cancel)
+            session.release_without_waiting()
 
     def _read(self) -> Record | None:
         record = self._session.read_record()
