@@ -8,6 +8,7 @@ import logging
 import threading
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 
 from ._job import Job, now_ms
 from ._memory import retry_without_memory
@@ -18,6 +19,10 @@ _MAX_SLEEP_MS = 10_000  # the wall clock can be set at any time
 # Thousands of simultaneous checks would time out, because they compete for the interpreter.
 _MAX_BUSY = 128
 _MAX_STANDSTILL = 1.0  # so that checks that hang do not keep the other jobs waiting
+
+
+def _earlier(left: Callable[[], float], seconds: float, since: Stopwatch) -> float:
+    return min(left(), seconds - since.elapsed())
 
 
 class Timer:
@@ -83,14 +88,15 @@ class Timer:
         while True:
             self._changed = Flag()
             while self._woken:
-                job = self._woken.popleft()
-                if (removal := job.removal) and removal.is_pending and job not in self.checking:
-                    self._start_check(job)
+                if (job := self._woken.popleft()) not in self.checking:
+                    self._due[job] = None
+            seconds = self._start_due_checks() / 1000
             with self._lock:
-                if not self.checking and not self._woken:
+                if not (self.checking or self._woken or self._due):
                     return True
-            if not self._changed.wait_until(left):
+            if left() <= 0:
                 return False
+            self._changed.wait_until(partial(_earlier, left, seconds, Stopwatch()))
 
     def _pass(self) -> int:
         """Return the milliseconds until the next pass."""
@@ -111,12 +117,18 @@ class Timer:
 
     def _start_due_checks(self) -> int:
         """Return the milliseconds after which another check can start at the latest."""
-        while self._due and not self._closed.is_set:
+        while self._due:
+            job = next(iter(self._due))
+            if self._closed.is_set and not (job.removal and job.removal.is_pending):
+                del self._due[job]
+                continue
             if len(self._busy) >= _MAX_BUSY:
                 if (left := _MAX_STANDSTILL - self._progress.elapsed()) > 0:
                     return int(1000 * left) + 1
                 self._busy.clear()
-            if not self._start_check(job := next(iter(self._due))):
+            if not self._start_check(job):
+                if self._closed.is_set:  # close() must not wait for a thread
+                    self._due.clear()
                 break
             del self._due[job]
         return _MAX_SLEEP_MS
