@@ -1,9 +1,11 @@
 import static java.lang.Long.parseLong;
 
+import electionagent.client.AuthException;
 import electionagent.client.ConfigException;
 import electionagent.client.Election;
 import electionagent.client.Jobs;
 import electionagent.client.Lease;
+import electionagent.client.UnavailableException;
 import java.io.BufferedOutputStream;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -28,14 +30,16 @@ import java.util.ResourceBundle;
 import java.util.StringJoiner;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 
 /**
  * A service with jobs, in Java. job_programs.py has the protocol. There are two more actions:
- * "exit" calls System.exit, and "write" hangs in a way that also blocks Thread.interrupt.
+ * "exit" calls System.exit, and "write" in a step hangs in a way that also blocks Thread.interrupt.
  */
 final class Replica {
   private static final Map<String, String> options = new HashMap<>();
@@ -44,6 +48,7 @@ final class Replica {
   private static final Log log = new Log();
   private static volatile boolean opened;
   private static volatile long skew;
+  private static Duration overdueAfter = Duration.ZERO;
   private static Jobs jobs;
   private static Election election;
 
@@ -83,7 +88,15 @@ final class Replica {
 
   private static void obey(String[] words) {
     switch (words[0]) {
-      case "add" -> add(words);
+      case "add", "put" -> define(words);
+      case "overdue" -> overdueAfter = millis(words[1]);
+      case "remove" -> {
+        jobs.remove(words[1]);
+        emit("removed", "");
+      }
+      case "trigger" -> report("triggered", () -> trigger(words[1], millis(words[2])));
+      case "try" -> report("tried", () -> tryRun(words[1], parseLong(words[2])));
+      case "close_election" -> inBackground(Replica::closeElection);
       case "supervise" -> {
         jobs.supervise();
         emit("supervising", "");
@@ -102,52 +115,121 @@ final class Replica {
     }
   }
 
-  private static void add(String[] words) {
-    Jobs.Task task =
-        (lease, at) -> {
-          String fields = started(words[1], at, lease.fencingToken(), lease.lastSuccess());
-          if (words[2].equals("obeys")) {
-            awaitEnd(words[1], fields);
-            return;
-          }
-          perform(words[2], lease);
-          if (words[2].equals("fenced") || lease.isValid()) {
-            emit("completed", fields);
-          }
-        };
-    Jobs.PlainTask unaware =
-        (at, lastSuccess) -> {
-          String fields = started(words[1], at, null, lastSuccess);
-          if (words[2].equals("ignores")) {
-            awaitEnd(words[1], fields);
-            return;
-          }
-          awaitOpen();
-          emit("completed", fields);
-        };
+  private static void define(String[] words) {
+    String name = words[1];
+    String action = words[2];
     try {
       Jobs.Options job = Jobs.options();
       job = words[3].equals("0") ? job : job.attempts(Integer.parseInt(words[3]));
       job = words[4].equals("0") ? job : job.timeout(millis(words[4]));
+      job = overdueAfter.isZero() ? job : job.overdueAfter(overdueAfter);
       String schedule = String.join(" ", Arrays.copyOfRange(words, 5, words.length));
-      if (words[2].equals("unaware") || words[2].equals("ignores")) {
-        jobs.addPlain(words[1], schedule, unaware, job);
+      boolean isPlain = action.equals("unaware") || action.equals("ignores");
+      if (words[0].equals("put") && isPlain) {
+        jobs.putPlain(name, schedule, plainTask(name, action), job);
+      } else if (words[0].equals("put")) {
+        jobs.put(name, schedule, task(name, action), job);
+      } else if (isPlain) {
+        jobs.addPlain(name, schedule, plainTask(name, action), job);
       } else {
-        jobs.add(words[1], schedule, task, job);
+        jobs.add(name, schedule, task(name, action), job);
       }
       emit("added", "");
-    } catch (ConfigException | IllegalStateException e) {
+    } catch (ConfigException e) {
       emit("error", ",\"message\":" + quote(e.getMessage()));
     }
   }
 
-  /** Returns the fields that identify the run. */
+  private static Jobs.Task task(String job, String action) {
+    return (lease, at) -> {
+      String fields = started(job, action, at, lease, lease.lastSuccess());
+      if (action.equals("obeys")) {
+        awaitEnd(job, fields);
+        return;
+      }
+      perform(action, lease);
+      if (action.equals("fenced") || lease.isValid()) {
+        emit("completed", fields);
+      }
+    };
+  }
+
+  private static Jobs.PlainTask plainTask(String job, String action) {
+    return (at, lastSuccess) -> {
+      String fields = started(job, action, at, null, lastSuccess);
+      if (action.equals("ignores")) {
+        awaitEnd(job, fields);
+        return;
+      }
+      awaitOpen();
+      emit("completed", fields);
+    };
+  }
+
+  /** Returns the fields that identify the run. The lease can be null. */
   private static String started(
-      String job, ZonedDateTime at, Long token, Optional<ZonedDateTime> lastSuccess) {
+      String job, String action, ZonedDateTime at, Lease lease, Optional<ZonedDateTime> success) {
     String fields = ",\"job\":" + quote(job) + ",\"at\":" + at.toEpochSecond();
-    Long last = lastSuccess.map(ZonedDateTime::toEpochSecond).orElse(null);
-    emit("started", fields + ",\"token\":" + token + ",\"last_success\":" + last);
+    Long last = success.map(ZonedDateTime::toEpochSecond).orElse(null);
+    String token =
+        lease == null ? "null" : lease.fencingToken() + ",\"attempt\":" + lease.attempt();
+    String details = ",\"action\":" + quote(action) + ",\"last_success\":" + last;
+    emit("started", fields + details + ",\"token\":" + token);
     return fields;
+  }
+
+  private static boolean trigger(String job, Duration timeout) throws InterruptedException {
+    if (timeout.isZero()) {
+      jobs.trigger(job);
+    } else {
+      jobs.trigger(job, timeout);
+    }
+    return true;
+  }
+
+  private static boolean tryRun(String action, long timeoutMillis) throws Exception {
+    if (timeoutMillis != 0) {
+      Thread caller = Thread.currentThread();
+      CompletableFuture.delayedExecutor(timeoutMillis, TimeUnit.MILLISECONDS)
+          .execute(caller::interrupt);
+    }
+    return election.tryRun(
+        lease -> {
+          emit("trying", ",\"token\":" + lease.fencingToken());
+          if (action.equals("write")) {
+            lease.writeCheckpoint("mine");
+          } else {
+            perform(action, lease);
+          }
+        });
+  }
+
+  /** Makes the call in the background, and prints its result. */
+  private static void report(String event, Callable<Boolean> call) {
+    inBackground(
+        () -> {
+          try {
+            emit(event, ",\"error\":null,\"ran\":" + call.call());
+          } catch (Exception e) {
+            emit(event, ",\"error\":" + quote(kindOf(e)) + ",\"message\":" + quote(e.toString()));
+          }
+          return null;
+        });
+  }
+
+  private static String kindOf(Exception error) {
+    if (error instanceof ConfigException) {
+      return "config";
+    } else if (error instanceof AuthException) {
+      return "auth";
+    }
+    return error instanceof UnavailableException ? "unavailable" : "other";
+  }
+
+  private static Void closeElection() {
+    election.close();
+    emit("election_closed", "");
+    return null;
   }
 
   private static void awaitOpen() throws InterruptedException {
@@ -248,6 +330,10 @@ final class Replica {
       case "fail" -> throw new IOException("out of paper");
       case "panic" -> throw new StackOverflowError("out of paper");
       case "close" -> jobs.close();
+      case "leave" -> {
+        jobs.remove("report");
+        jobs.add("successor", "@every 1s", task("successor", "return"));
+      }
       case "exit" -> System.exit(3);
       case "gate" -> {
         // Only the interrupt reports the cancellation here, and it stays set.

@@ -9,13 +9,17 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Consumer;
+import java.util.regex.Pattern;
 
 /**
- * Notices when {@code electctl jobs} has changed a record, by observing the elections of a kind.
+ * Notices when {@code electctl jobs} or a trigger has changed a record, by observing the kind.
  * Failures are not warnings, because the periodic checks also find every command.
  */
 final class JobCommands {
-  private static final String COMMAND_PREFIX = "electctl/jobs.";
+  // Follows the process's own name, which a token rule may require.
+  static final String TRIGGER_SUFFIX = ".trigger";
+  private static final Pattern COMMAND_NAME =
+      Pattern.compile("^electctl/jobs\\.|" + Pattern.quote(TRIGGER_SUFFIX) + "\\.[0-9a-f]{12}$");
   private static final Set<String> LEASE_ENDED = Set.of("resigned", "expired", "stepped_down");
   private static final long MAX_SILENCE_MILLIS = 60_000; // an agent sends a keepalive every 15 s
   private static final long MIN_BACKOFF_MILLIS = 250;
@@ -72,6 +76,11 @@ final class JobCommands {
     return true;
   }
 
+  /** Returns whether a stream has ever had a snapshot. */
+  synchronized boolean hasObserved() {
+    return hasObserved || hasSnapshot;
+  }
+
   /** Returns a reader for the chunks of one stream. */
   Consumer<byte[]> reader() {
     var line = new ByteArrayOutputStream();
@@ -95,10 +104,14 @@ final class JobCommands {
     if (action.equals("complete")) {
       hasSnapshot = true;
       wakeUp.run();
-    } else if (LEASE_ENDED.contains(action) && event.string("leader").startsWith(COMMAND_PREFIX)) {
+    } else if (LEASE_ENDED.contains(action) && isCommand(event.string("leader"))) {
       onCommand.accept(event.string("election"));
       wakeUp.run();
     }
+  }
+
+  private static boolean isCommand(String leader) {
+    return COMMAND_NAME.matcher(leader).find();
   }
 
   private void run() {

@@ -1,5 +1,7 @@
 package electionagent.client;
 
+import static electionagent.client.JobRecord.RUNNER;
+
 import electionagent.client.JobRecord.Attempt;
 import electionagent.client.JobRecord.Success;
 import java.util.Locale;
@@ -28,7 +30,6 @@ final class JobPlan {
   private static final long MAX_DEFERRAL = MINUTE;
   private static final long MAX_DEFERRAL_GAP = 10 * SECOND;
   private static final int HISTORY_LENGTH = 30;
-  private static final String RUNNER = "service";
 
   interface Decision {}
 
@@ -61,8 +62,12 @@ final class JobPlan {
     }
   }
 
-  final JobSchedule schedule;
-  final int attempts;
+  volatile JobSchedule schedule;
+  volatile int attempts;
+  private volatile long overdueAfter; // 0 selects the default
+  private boolean hasNewDeadline; // since change()
+  private long carried; // a time that was due at change(), until it is over
+  private long returnedAt; // after a removal in this process, which may not be stored
   private final String host;
   private long addedAt;
   private long finished = NEVER; // a scheduled time, in case the record is lost
@@ -76,24 +81,48 @@ final class JobPlan {
   private long lastDeferredAt;
 
   JobPlan(JobSchedule schedule, String name, int attempts, long addedAt) {
+    this(schedule, name, attempts, addedAt, 0, false);
+  }
+
+  JobPlan(
+      JobSchedule schedule,
+      String name,
+      int attempts,
+      long addedAt,
+      long overdueAfter,
+      boolean wasRemoved) {
     this.schedule = schedule;
     this.attempts = attempts;
     this.addedAt = addedAt;
+    this.overdueAfter = overdueAfter;
+    returnedAt = wasRemoved ? addedAt : 0;
     disruptedAt = addedAt;
     host = JobRecord.cut(name, HOST_BYTES);
   }
 
+  /** Replaces the job's rules as of now. A new schedule starts at its next time. */
+  synchronized void change(JobSchedule schedule, int attempts, long overdueAfter, long now) {
+    if (!schedule.text.equals(this.schedule.text)) {
+      long due = latest(now);
+      carried = addedAt < due && finished != due ? due : carried;
+      addedAt = now;
+    }
+    hasNewDeadline |= overdueAfter != this.overdueAfter;
+    this.schedule = schedule;
+    this.attempts = attempts;
+    this.overdueAfter = overdueAfter;
+  }
+
   synchronized Decision decide(JobRecord stored, long now) {
     addedAt = Math.min(addedAt, now); // the clock may have been set back
+    returnedAt = Math.min(returnedAt, now);
+    wasListed |= stored != JobRecord.NONE && !stored.forgotten;
+    // A process that adds a retired job lists it again. An old replica must not do that.
+    boolean isNew =
+        (stored.forgotten && !wasListed) || (0 < stored.nextAt && stored.nextAt <= returnedAt);
     long scheduled = latest(now);
-    JobRecord record = postponed(registered(withDueRun(stored, now), scheduled), scheduled);
-    // A process that starts lists a retired job again. An old replica must not do that.
-    if (stored != JobRecord.NONE && !stored.forgotten) {
-      wasListed = true;
-    } else if (!wasListed) {
-      record = record.copy();
-      record.forgotten = false;
-    }
+    JobRecord record = withCarriedRun(isNew ? asNew(stored) : withDueRun(stored, now), now);
+    record = withDeadline(postponed(registered(record, scheduled), scheduled), scheduled);
     if (!hasLostAttempt(record.attempt, now)) {
       seen = record.attempt;
     }
@@ -119,13 +148,15 @@ final class JobPlan {
     }
     return record == stored
         ? new Wait(Math.min(startAt, Math.min(next(now), now + CHECK_INTERVAL)))
-        : new Register(record);
+        : new Register(listed(record));
   }
 
-  /** Records that a request has failed, or that the process has started its checks. */
-  synchronized void disrupted(long now) {
-    disruptedAt = now;
-    takeoverAt = NEVER;
+  /** Sets the time of the process's last failed request, or else of its start. */
+  synchronized void disrupted(long time) {
+    if (time != disruptedAt) {
+      disruptedAt = time;
+      takeoverAt = NEVER;
+    }
   }
 
   /** Like decide(), but a runner that may have shared an outage can take its lease back. */
@@ -168,7 +199,7 @@ final class JobPlan {
     Attempt own = run.record.attempt;
     long period = own.period();
     JobRecord record =
-        registered(stored == JobRecord.NONE ? run.record : stored, own.startedAt()).copy();
+        listed(registered(stored == JobRecord.NONE ? run.record : stored, own.startedAt()));
     Attempt last = record.attempt;
     boolean succeeded = outcome.result == Result.SUCCEEDED;
     boolean missing = last == null || last.period() < period; // the store has lost the attempt
@@ -262,6 +293,66 @@ final class JobPlan {
     }
   }
 
+  /** Like withDueRun(), but the record may never have had the previous schedule. */
+  private JobRecord withCarriedRun(JobRecord stored, long now) {
+    JobRecord trusted = withoutFuture(stored, now);
+    boolean isOver = isFinished(trusted, carried) || isAbandoned(stored, carried);
+    if (isOver || startAt(trusted, carried) == NEVER) {
+      carried = 0;
+    }
+    if (carried <= stored.requestedAt) {
+      return stored;
+    }
+    JobRecord record = stored.copy();
+    record.requestedAt = carried;
+    return record;
+  }
+
+  /** Applies another overdueAfter to the next run, unless the job is behind. */
+  private JobRecord withDeadline(JobRecord stored, long scheduled) {
+    // Releases before 1.3 take an early due time for a missed run, unless that run is finished.
+    boolean isSafe = overdueAfter != 0 && isFinished(stored, scheduled);
+    if (stored.forgotten || !(isSafe || hasNewDeadline)) {
+      return stored;
+    }
+    boolean isBehind = stored.nextAt != next(scheduled) || hasOpenAttempt(stored);
+    long dueAt = dueAt(scheduled, stored.attempt);
+    if (isBehind || dueAt == stored.dueAt) {
+      return stored;
+    }
+    JobRecord record = stored.copy();
+    record.dueAt = dueAt;
+    return record;
+  }
+
+  /** Drops what the job owes. Its success and its pause stay, so that no run starts by mistake. */
+  private static JobRecord asNew(JobRecord stored) {
+    JobRecord record = listed(stored);
+    if (hasOpenAttempt(record)) {
+      replaceAttempt(record, null);
+    }
+    record.dueAt = 0;
+    record.clearRetry();
+    return record;
+  }
+
+  /** Returns a copy that is not retired. */
+  private static JobRecord listed(JobRecord stored) {
+    JobRecord record = stored.copy();
+    record.forgotten = false;
+    return record;
+  }
+
+  private static boolean hasOpenAttempt(JobRecord record) {
+    return record.attempt != null && !record.attempt.result().equals("succeeded");
+  }
+
+  /** Returns whether the time had failed before the job was retired and added again. */
+  private static boolean isAbandoned(JobRecord record, long scheduled) {
+    Attempt failure = record.attempt != null || record.forgotten ? null : record.lastFailure;
+    return failure != null && failure.period() == scheduled;
+  }
+
   /** Returns the same object if the job is already registered. */
   private JobRecord registered(JobRecord stored, long scheduled) {
     boolean hasSchedule = stored.schedule.equals(schedule.text) && stored.dueAt != 0;
@@ -283,7 +374,7 @@ final class JobPlan {
   }
 
   private Run start(JobRecord stored, long scheduled, long now) {
-    JobRecord record = stored.copy();
+    JobRecord record = listed(stored);
     record.nextAt = next(now);
     record.requestedAt = stored.requestedAt >= scheduled ? stored.requestedAt : 0;
     Attempt last = stored.attempt;
@@ -310,10 +401,10 @@ final class JobPlan {
     return attempt.startedAt() + attempt.durationMillis() + SECOND * (long) Math.pow(5, exponent);
   }
 
-  /** Moves the old attempt into the history and the last failure. */
+  /** Moves the old attempt into the history and the last failure. The new one can be null. */
   private static void replaceAttempt(JobRecord record, Attempt attempt) {
     Attempt last = record.attempt;
-    if (last != null && last.period() != attempt.period()) {
+    if (last != null && (attempt == null || last.period() != attempt.period())) {
       String history = record.history + historyLetter(last, record.lastFailure);
       record.history = history.substring(Math.max(0, history.length() - HISTORY_LENGTH));
     }
@@ -335,7 +426,8 @@ final class JobPlan {
   private boolean isOwed(JobRecord record, long scheduled) {
     if (finished == scheduled
         || isFinished(record, scheduled)
-        || hasRunEarlier(record, scheduled)) {
+        || hasRunEarlier(record, scheduled)
+        || isAbandoned(record, scheduled)) {
       return false;
     }
     if (addedAt < scheduled || (record.attempt != null && record.attempt.period() == scheduled)) {
@@ -344,7 +436,11 @@ final class JobPlan {
     if (0 < record.nextAt && record.nextAt <= scheduled) {
       return true; // due_at includes the duration of the last run
     }
-    return record.dueAt < deadline(next(scheduled));
+    long following = next(scheduled);
+    if (record.nextAt == following && following < record.dueAt) {
+      return false; // its writer may have another deadline
+    }
+    return record.dueAt < Math.min(deadline(following), dueAt(scheduled, null));
   }
 
   /**
@@ -408,11 +504,15 @@ final class JobPlan {
 
   /** Returns when the first run after the time is overdue. */
   private long dueAt(long time, Attempt last) {
+    if (overdueAfter != 0) {
+      return next(time) + overdueAfter;
+    }
     return deadline(next(time)) + (last == null ? 0 : last.durationMillis());
   }
 
-  private static long pauseAfter(long sinceScheduled) {
-    return clamp(sinceScheduled / 10, SECOND, MAX_PAUSE);
+  /** Returns the time between two tries of something that has been due for this long. */
+  static long pauseAfter(long elapsed) {
+    return clamp(elapsed / 10, SECOND, MAX_PAUSE);
   }
 
   /** Drops what a host with a wrong clock has recorded. It would stop the job until that time. */

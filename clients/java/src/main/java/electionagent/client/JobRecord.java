@@ -13,6 +13,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Consumer;
+import java.util.function.LongSupplier;
 import java.util.regex.Pattern;
 
 /**
@@ -22,6 +23,7 @@ import java.util.regex.Pattern;
  */
 final class JobRecord implements Cloneable {
   static final JobRecord NONE = new JobRecord();
+  static final String RUNNER = "service";
 
   private static final int CANDIDATE_BYTES = 240;
   private static final int ERROR_BYTES = 120;
@@ -59,7 +61,7 @@ final class JobRecord implements Cloneable {
   long maxAttempts; // for readers: the limit, if the attempt has reached it
   Attempt lastFailure; // before the attempt, and only while that has not failed
   String history = ""; // a letter for each time that ran before that of the attempt
-  boolean forgotten; // only read, so every write clears it
+  boolean forgotten; // retired, so lists and alerts omit the job
 
   record Success(long invokedAt, long finishedAt, String host, String candidate) {}
 
@@ -89,6 +91,12 @@ final class JobRecord implements Cloneable {
 
     Attempt withoutLocalTime() {
       return with(result, error, 0);
+    }
+
+    /** Number 0 marks a retry that an operator has requested. */
+    Attempt withoutNumber() {
+      return new Attempt(
+          result, status, 0, host, period, invokedAt, startedAt, durationMillis, error, localTime);
     }
 
     private Attempt cutError(int maxBytes) {
@@ -122,6 +130,11 @@ final class JobRecord implements Cloneable {
     InvalidException(String message) {
       super(message);
     }
+  }
+
+  /** Returns NONE if there is no record. Retries while millisLeft is positive. */
+  static JobRecord read(Session session, LongSupplier millisLeft) throws InterruptedException {
+    return session.checkpoint().read(millisLeft).map(JobRecord::parse).orElse(NONE);
   }
 
   /** Ignores unknown members, as electctl does. Errors do not quote the text of a checkpoint. */
@@ -239,6 +252,7 @@ final class JobRecord implements Cloneable {
     root.put("job", job);
     job.put("schedule", schedule);
     job.put("due_at", formatTime(dueAt));
+    job.put("forgotten", forgotten ? true : "");
     job.put("runner", runner);
     job.put("next_at", nextAt == 0 ? "" : formatTime(nextAt));
     job.put("requested_at", requestedAt == 0 ? "" : formatTime(requestedAt));

@@ -3,7 +3,6 @@ package electionagent.client;
 import static java.util.Objects.requireNonNull;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
-import electionagent.client.Clocks.Stopwatch;
 import java.lang.System.Logger;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -13,20 +12,19 @@ import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
 import java.util.Collections;
-import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
-import java.util.function.BooleanSupplier;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicLong;
 import javax.net.ssl.SSLContext;
 
 /**
  * Completes each job once per scheduled time, across all processes that add it. Each job has an
- * election of its own, and each run has a thread of its own. This class is thread-safe.
+ * election of its own, and each run has a thread of its own. This class is thread-safe, and
+ * jobs can be added, replaced and removed at any time, also from a task.
  *
  * <pre>{@code
  * var jobs = Jobs.builder().build();
@@ -37,34 +35,31 @@ import javax.net.ssl.SSLContext;
  */
 public final class Jobs implements AutoCloseable {
   private static final Duration CLOSE_TIMEOUT = Duration.ofMinutes(30);
-  private static final long MAX_SLEEP_MILLIS = 10_000; // the wall clock can be set at any time
-  private static final long SLOW_CLOSE_MILLIS = 5_000;
+  private static final Duration TRIGGER_TIMEOUT = Duration.ofSeconds(10);
+  private static final long MAX_OVERDUE_AFTER_MILLIS = Duration.ofDays(366).toMillis();
 
   private final Config config;
-  private final Client client;
-  private final Monitor monitor;
-  private final String kind;
   private final AfterRun afterRun;
-  private final InstantSource clock;
   private final JobRunner.Shared shared;
-  private final JobCommands commands;
-  private final Map<String, JobRunner> jobs = new ConcurrentHashMap<>();
-  private final List<BooleanSupplier> closeTimeouts = new CopyOnWriteArrayList<>(); // true if over
-  private final Semaphore wakeUps = new Semaphore(0); // for the timer
+  private final JobTable table;
+  private final JobTimer timer;
   private final CountDownLatch finished = new CountDownLatch(1);
-  private volatile Thread timer;
+  private volatile Thread thread; // of the timer
 
   private Jobs(Builder builder) {
     config = new Config(builder.options);
-    client = new Client(config, "lease");
-    monitor = new Monitor(config, false);
-    kind = builder.options.kind;
     afterRun = builder.afterRun;
-    clock = builder.clock;
-    var slots = new Semaphore(builder.maxRuns, true);
     shared =
-        new JobRunner.Shared(clock, slots, builder.errorMessages, this::isClosed, this::disrupted);
-    commands = new JobCommands(config, this::commandEnded, wakeUps::release);
+        new JobRunner.Shared(
+            builder.clock,
+            new Semaphore(builder.maxRuns, true),
+            builder.errorMessages,
+            this::isClosed,
+            new AtomicLong(),
+            new AtomicBoolean(),
+            this::wakeTimer);
+    table = new JobTable(config, builder.options.kind, shared);
+    timer = new JobTimer(config, builder.clock, table);
   }
 
   /** Returns a builder for the options that all jobs share. */
@@ -74,7 +69,7 @@ public final class Jobs implements AutoCloseable {
 
   /** Returns the default options of one job. */
   public static Options options() {
-    return new Options(null, 7, null);
+    return new Options(null, 7, null, 0);
   }
 
   /**
@@ -90,10 +85,9 @@ public final class Jobs implements AutoCloseable {
    * @param name the name of the job, and of its election
    * @param schedule a cron expression with five fields, or a text such as "@daily" or "@every 30s"
    * @throws ConfigException if the schedule is invalid, or the name is empty or in use
-   * @throws IllegalStateException if the jobs are already running
    */
   public void add(String name, String schedule, Task task, Options options) {
-    addJob(name, schedule, task, true, options);
+    table.put(name, options.rules(schedule), code(task, true, options), false);
   }
 
   /**
@@ -108,36 +102,80 @@ public final class Jobs implements AutoCloseable {
    * end. An outage of the store therefore does not repeat it. Only its timeout interrupts it.
    */
   public void addPlain(String name, String schedule, PlainTask task, Options options) {
-    requireNonNull(task, "task");
-    addJob(name, schedule, (lease, at) -> task.run(at, lease.lastSuccess()), false, options);
+    table.put(name, options.rules(schedule), code(withLease(task), false, options), false);
   }
 
-  private synchronized void addJob(
-      String name, String schedule, Task task, boolean cancelable, Options options) {
+  /**
+   * Like {@link #put(String, String, Task, Options)}, with the default options.
+   */
+  public void put(String name, String schedule, Task task) {
+    put(name, schedule, task, options());
+  }
+
+  /**
+   * Like {@link #add(String, String, Task, Options)}, but replaces a job of the same name. A
+   * current run finishes with its old task, and a run that is already due is kept. If only the task
+   * differs, no request is sent.
+   */
+  public void put(String name, String schedule, Task task, Options options) {
+    table.put(name, options.rules(schedule), code(task, true, options), true);
+  }
+
+  /**
+   * Like {@link #putPlain(String, String, PlainTask, Options)}, with the default options.
+   */
+  public void putPlain(String name, String schedule, PlainTask task) {
+    putPlain(name, schedule, task, options());
+  }
+
+  /**
+   * Like {@link #addPlain(String, String, PlainTask, Options)}, but replaces a job as put does.
+   */
+  public void putPlain(String name, String schedule, PlainTask task, Options options) {
+    table.put(name, options.rules(schedule), code(withLease(task), false, options), true);
+  }
+
+  /**
+   * Starts no further run of the job in this process, and lets a current run finish. The record is
+   * retired in the background, even if this process has never had the job.
+   */
+  public void remove(String name) {
+    table.remove(name);
+  }
+
+  /**
+   * Like {@link #trigger(String, Duration)}, with a timeout of 10 seconds.
+   */
+  public void trigger(String name) throws InterruptedException {
+    trigger(name, TRIGGER_TIMEOUT);
+  }
+
+  /**
+   * Requests a run now, and returns when the request is stored. Any replica can run it. If the last
+   * run has failed, it is retried with new attempts.
+   *
+   * @param timeout how long to wait for the end of a current run or of an outage
+   * @throws ConfigException if there is no such job, or the timeout is negative
+   * @throws UnavailableException if every endpoint fails; the request may have been stored
+   * @throws AuthException if the credentials are rejected
+   * @throws IllegalStateException if the job is paused or still running, so no run was requested
+   */
+  public void trigger(String name, Duration timeout) throws InterruptedException {
+    Config.require(!timeout.isNegative(), "timeout: must not be negative, got " + timeout);
+    Client client = table.newClient(name, config.exactName ? "" : JobCommands.TRIGGER_SUFFIX);
+    JobRunner job = table.get(name);
+    boolean isOwn = job != null && job.changes.latest() != null && isRunning();
+    new JobTrigger(name, client, shared.clock(), isOwn).send(MILLISECONDS.convert(timeout));
+    timer.markStale(name);
+  }
+
+  private JobCall.Code code(Task task, boolean cancelable, Options options) {
+    return new JobCall.Code(requireNonNull(task, "task"), cancelable, options.timeout, afterRun);
+  }
+
+  private static Task withLease(PlainTask task) {
     requireNonNull(task, "task");
-    if (timer != null) {
-      throw new IllegalStateException("the jobs are already running; add every job before that");
-    }
-    Config.require(!name.isEmpty(), "name: must not be empty");
-    Config.require(!jobs.containsKey(name), "name: job \"" + name + "\" has already been added");
-    JobSchedule times;
-    JobPlan plan;
-    try {
-      times = new JobSchedule(requireNonNull(schedule, "schedule"), options.zone);
-      plan = new JobPlan(times, config.name, options.attempts, clock.millis());
-      plan.decide(JobRecord.NONE, clock.millis()); // fails if no time matches in this zone
-    } catch (ConfigException e) {
-      throw new ConfigException("invalid schedule for job \"" + name + "\": " + e.getMessage());
-    }
-    var election = new Config(config, "/election/", kind, name, config.name);
-    new Limits(election).check(kind, name, false);
-    String rule = times.mustMatch();
-    if (rule != null) {
-      String fields = " must_match=" + rule + " next=" + times.nextTimes(clock.millis() / 1000);
-      election.logFields(Logger.Level.WARNING, JobSchedule.DAY_FIELDS_WARNING, fields, null);
-    }
-    var code = new JobCall.Code(task, cancelable, options.timeout, afterRun);
-    jobs.put(name, new JobRunner(election, new Client(election, client), plan, code, shared));
+    return (lease, at) -> task.run(at, lease.lastSuccess());
   }
 
   /**
@@ -149,11 +187,11 @@ public final class Jobs implements AutoCloseable {
     if (isRunning()) {
       throw new IllegalStateException("the jobs are already running");
     } else if (!isClosed()) {
-      Thread thread = Threads.daemon("election-jobs", this::serve);
-      thread.start();
-      timer = thread;
+      Thread started = Threads.daemon("election-jobs", this::serve);
+      started.start();
+      thread = started;
     } else {
-      monitor.startedAfterClose();
+      new Monitor(config, false).startedAfterClose();
       finished.countDown();
     }
   }
@@ -175,9 +213,11 @@ public final class Jobs implements AutoCloseable {
   /** Returns the state of the jobs in this process, for health checks. Sends no request. */
   public Status status() {
     var each = new TreeMap<String, JobStatus>();
-    jobs.forEach((name, job) -> each.put(name, job.status()));
-    boolean reached = jobs.values().stream().anyMatch(JobRunner::hasReachedStore);
-    return new Status(isRunning(), reached, Collections.unmodifiableMap(each));
+    table.all().forEach(job -> job.status().ifPresent(status -> each.put(job.name, status)));
+    if (table.all().isEmpty() && (config.local ? thread != null : timer.hasObserved())) {
+      shared.storeReached().set(true); // a service without jobs must pass its startup probe
+    }
+    return new Status(isRunning(), shared.storeReached().get(), Collections.unmodifiableMap(each));
   }
 
   /**
@@ -197,118 +237,34 @@ public final class Jobs implements AutoCloseable {
   public void closeWithin(Duration timeout) {
     Config.require(!timeout.isNegative(), "timeout: must not be negative, got " + timeout);
     synchronized (this) {
-      closeTimeouts.add(after(MILLISECONDS.convert(timeout)));
-      jobs.values().forEach(JobRunner::close);
+      timer.close(MILLISECONDS.convert(timeout));
     }
-    wakeUps.release();
     Thread current = Thread.currentThread();
-    if (timer != null && jobs.values().stream().noneMatch(job -> job.dependsOn(current))) {
-      Threads.join(timer, Long.MAX_VALUE);
+    if (thread != null && table.all().stream().noneMatch(job -> job.dependsOn(current))) {
+      Threads.join(thread, Long.MAX_VALUE);
     }
   }
 
   private boolean isRunning() {
-    return timer != null && finished.getCount() > 0;
+    return thread != null && finished.getCount() > 0;
   }
 
   private boolean isClosed() {
-    return !closeTimeouts.isEmpty();
+    return timer.isClosed();
   }
 
-  private boolean closeTimedOut() {
-    return closeTimeouts.stream().anyMatch(BooleanSupplier::getAsBoolean);
-  }
-
-  /** An outage concerns every job, because one that waits for a slot sends no request. */
-  private void disrupted() {
-    jobs.values().forEach(JobRunner::disrupted);
-  }
-
-  private void commandEnded(String name) {
-    Optional.ofNullable(jobs.get(name)).ifPresent(JobRunner::markStale);
+  private void wakeTimer(JobRunner job) {
+    timer.wake(job);
   }
 
   private void serve() {
     Resources resources = Resources.acquire(); // keeps the connections between checks
     try {
-      checkUntilClosed();
-      reportSlowClose();
-      if (!awaitChecks(this::closeTimedOut)) {
-        jobs.values().forEach(JobRunner::cancel);
-        if (!awaitChecks(after(config.closeMillis()))) {
-          config.log(Logger.Level.WARNING, Election.CLOSE_TIMED_OUT);
-        }
-      }
+      shared.disrupted(); // an outage may have ended just before the start
+      timer.run();
     } finally {
       resources.close();
       finished.countDown();
-    }
-  }
-
-  private void checkUntilClosed() {
-    disrupted(); // an outage may have ended just before the start
-    if (!config.local && !jobs.isEmpty()) {
-      commands.start();
-    }
-    try {
-      while (!isClosed()) {
-        try {
-          sleep(startChecks());
-        } catch (RuntimeException | Error e) {
-          monitor.shortage.survive(e);
-        }
-      }
-    } finally {
-      commands.stop();
-    }
-  }
-
-  /** Returns the milliseconds until the next check is due. */
-  private long startChecks() {
-    if (commands.takeRecheck()) {
-      jobs.values().forEach(JobRunner::markStale);
-    }
-    long sleepMillis = MAX_SLEEP_MILLIS;
-    for (JobRunner job : jobs.values()) {
-      sleepMillis = Math.min(sleepMillis, job.poll(wakeUps::release));
-    }
-    return sleepMillis;
-  }
-
-  private void reportSlowClose() {
-    BooleanSupplier slow = after(SLOW_CLOSE_MILLIS);
-    awaitChecks(() -> slow.getAsBoolean() || closeTimedOut());
-    var names = jobs.keySet().stream().filter(name -> jobs.get(name).isRunning()).sorted().toList();
-    if (!names.isEmpty() && !closeTimedOut()) {
-      String running = Json.quote(String.join(", ", names));
-      config.log(Logger.Level.WARNING, "close is waiting for jobs", "jobs", running);
-    }
-  }
-
-  /** Returns whether all checks and their runs have ended in time. */
-  private boolean awaitChecks(BooleanSupplier timedOut) {
-    while (jobs.values().stream().anyMatch(JobRunner::isChecking)) {
-      if (timedOut.getAsBoolean()) {
-        return false;
-      }
-      jobs.values().forEach(JobRunner::abandonIfExiting);
-      sleep(Lease.TICK_MILLIS);
-    }
-    return true;
-  }
-
-  private BooleanSupplier after(long millis) {
-    Stopwatch since = config.clocks.start();
-    return () -> since.elapsedMillis() >= millis;
-  }
-
-  private void sleep(long millis) {
-    try {
-      if (wakeUps.tryAcquire(millis, MILLISECONDS)) {
-        wakeUps.drainPermits();
-      }
-    } catch (InterruptedException ignored) {
-      // Only close() ends the timer.
     }
   }
 
@@ -364,29 +320,44 @@ public final class Jobs implements AutoCloseable {
     private final String zone;
     private final int attempts;
     private final Duration timeout;
+    private final long overdueAfterMillis;
 
-    private Options(String zone, int attempts, Duration timeout) {
+    private Options(String zone, int attempts, Duration timeout, long overdueAfterMillis) {
       this.zone = zone;
       this.attempts = attempts;
       this.timeout = timeout;
+      this.overdueAfterMillis = overdueAfterMillis;
     }
 
     /** Sets the time zone of a cron expression, such as Europe/Berlin. Default: UTC. */
     public Options zone(ZoneId zone) {
-      return new Options(zone.equals(ZoneOffset.UTC) ? "UTC" : zone.getId(), attempts, timeout);
+      String name = zone.equals(ZoneOffset.UTC) ? "UTC" : zone.getId();
+      return new Options(name, attempts, timeout, overdueAfterMillis);
     }
 
     /** Sets the maximum number of starts for one scheduled time. Default: 7. */
     public Options attempts(int attempts) {
       Config.require(attempts >= 1, "attempts: must be at least 1, got " + attempts);
-      return new Options(zone, attempts, timeout);
+      return new Options(zone, attempts, timeout, overdueAfterMillis);
     }
 
     /**
      * Can end the process: runs the task under {@link Lease#watchdog} with this limit.
      */
     public Options timeout(Duration timeout) {
-      return new Options(zone, attempts, WatchdogTimer.checkLimit("timeout", timeout));
+      WatchdogTimer.checkLimit("timeout", timeout);
+      return new Options(zone, attempts, timeout, overdueAfterMillis);
+    }
+
+    /** Makes the job overdue unless it has succeeded this long after its scheduled time. */
+    public Options overdueAfter(Duration overdueAfter) {
+      long millis = Config.millis("overdueAfter", overdueAfter, 1, MAX_OVERDUE_AFTER_MILLIS);
+      return new Options(zone, attempts, timeout, millis);
+    }
+
+    private JobDefinition.Rules rules(String schedule) {
+      requireNonNull(schedule, "schedule");
+      return new JobDefinition.Rules(schedule, zone, attempts, timeout, overdueAfterMillis);
     }
   }
 

@@ -1,10 +1,14 @@
 package electionagent.client;
 
-/** The agent rejected a checkpoint, because the lease has ended. */
+/** The lease has ended, so the agent rejected a checkpoint, or tryRun canceled its work. */
 public final class LeaseLostException extends ElectionException {
   private static final long serialVersionUID = 1L;
 
   LeaseLostException(String message) {
     super(message);
+  }
+
+  LeaseLostException(String message, Throwable cause) {
+    super(message, cause);
   }
 }

@@ -64,7 +64,7 @@ final class LocalStore {
       Object leader = body.get("candidate");
       leases.put(
           election, Map.of("leader", leader, "metadata", body.get("metadata"), "token", lastToken));
-      return Map.of("elected", true, "token", lastToken);
+      return Map.of("elected", true, "token", lastToken, "expires_in", body.get("term"));
     }
     if (method.equals("GET") && isCheckpoint) {
       if (checkpoints.containsKey(election)) {

@@ -11,13 +11,13 @@ import electionagent.client.JobPlan.Result;
 import electionagent.client.JobPlan.Run;
 import electionagent.client.JobPlan.Wait;
 import java.time.Instant;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Random;
-import java.util.function.LongFunction;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
@@ -26,7 +26,8 @@ import org.junit.jupiter.api.TestFactory;
 /** Runs job_decisions.json. clients/python/tests/test_job_decisions.py describes its format. */
 final class JobPlanTest {
   private static final Vectors TABLE = Vectors.load("job_decisions.json");
-  private LongFunction<JobPlan> start;
+  private final Map<Object, Object> members = new HashMap<>();
+  private final Vectors rules = new Vectors(members);
   private JobPlan plan;
   private String stored;
   private Run run;
@@ -34,14 +35,26 @@ final class JobPlanTest {
   @TestFactory
   Stream<DynamicTest> decisions() {
     return TABLE.each("cases", job -> {
-      String schedule = job.has("schedule") ? job.string("schedule") : "0 2 * * *";
-      String host = job.has("host") ? job.string("host") : "a";
-      int attempts = job.has("attempts") ? (int) job.number("attempts") : 7;
-      start = now -> new JobPlan(new JobSchedule(schedule, null), host, attempts, now);
-      plan = start.apply(job.millis("added"));
+      members.putAll(
+          Map.of("schedule", "0 2 * * *", "host", "a", "attempts", 7, "overdue_after_ms", 0));
+      members.putAll(job.members());
+      plan = start(job.millis("added"), job.has("was_removed"));
       stored = null;
       job.rows("steps").forEach(this::take);
     });
+  }
+
+  private JobPlan start(long now, boolean wasRemoved) {
+    long overdueAfter = rules.number("overdue_after_ms");
+    return new JobPlan(schedule(), rules.string("host"), attempts(), now, overdueAfter, wasRemoved);
+  }
+
+  private JobSchedule schedule() {
+    return new JobSchedule(rules.string("schedule"), null);
+  }
+
+  private int attempts() {
+    return (int) rules.number("attempts");
   }
 
   private void take(Vectors step) {
@@ -49,6 +62,17 @@ final class JobPlanTest {
     stored = step.has("record") ? text(step.members().get("record")) : stored;
     if (step.has("disrupted")) {
       plan.disrupted(now);
+    } else if (step.has("change")) {
+      members.putAll(step.object("change").members());
+      plan.change(schedule(), attempts(), rules.number("overdue_after_ms"), now);
+    } else if (step.has("refused")) {
+      var error =
+          assertThrows(IllegalStateException.class, () -> JobTrigger.requested("job", read(), now));
+      assertTrue(error.getMessage().contains(step.string("refused")), error.getMessage());
+    } else if (step.has("requested")) {
+      expectChange(step, "requested", JobTrigger.requested("job", read(), now));
+    } else if (step.has("retired")) {
+      expectChange(step, "retired", JobRemoval.retired(read()));
     } else if (step.has("pause")) {
       assertEquals(step.number("pause"), plan.pause(now), step::toString);
     } else if (step.has("replaced")) {
@@ -75,7 +99,7 @@ final class JobPlanTest {
 
   private Decision decide(Vectors step) {
     long now = step.millis("now");
-    Decision restarted = start.apply(now).decide(read(), now);
+    Decision restarted = start(now, false).decide(read(), now);
     if (!(restarted instanceof Register)) {
       boolean differs = restarted.getClass() != plan.decide(read(), now).getClass();
       assertEquals(step.has("needs_memory"), differs, () -> "after a restart: " + step);
@@ -91,6 +115,12 @@ final class JobPlanTest {
     stored = text(step.members().get(member));
     var actual = Optional.ofNullable(record).map(JobRecord::format).map(Json::parse);
     assertEquals(Optional.ofNullable(stored).map(Json::parse), actual, step.string("now"));
+  }
+
+  private void expectChange(Vectors step, String member, Optional<JobRecord> record) {
+    String before = stored;
+    expect(step, member, record.orElse(null));
+    stored = record.isPresent() ? stored : before;
   }
 
   /** Returns the checkpoint that a value of the table stands for. */
