@@ -80,7 +80,7 @@ final class JobRemoval {
   private static boolean retire(Session session, JobRunner.Shared shared, BooleanSupplier applies)
       throws InterruptedException {
     JobRecord first = JobRecord.read(session, () -> 0);
-    shared.storeReached().set(true);
+    shared.lastRead().set(session.config.clocks.start());
     if (retired(first).isEmpty()) {
       return true;
     }

@@ -4,7 +4,6 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import electionagent.client.Clocks.Stopwatch;
 import java.lang.System.Logger;
-import java.time.InstantSource;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -28,15 +27,17 @@ import java.util.function.BooleanSupplier;
 final class JobTimer {
   private static final long MAX_SLEEP_MILLIS = 10_000; // the wall clock can be set at any time
   private static final long SLOW_CLOSE_MILLIS = 5_000;
-  // Thousands of simultaneous checks would time out, because each needs threads and a connection.
-  private static final int MAX_BUSY = 128;
-  // A slow or silent store must not keep the other jobs waiting.
-  private static final long MAX_BUSY_MILLIS = 1_000;
+  // Thousands of simultaneous checks would time out, because one thread handles their responses.
+  private static final int MAX_BUSY = 48;
+  // A silent store must not keep the other jobs waiting. While it responds, a slow check probably
+  // lacks CPU time, and further checks would make that worse.
+  private static final long MAX_SILENT_MILLIS = 1_000;
+  private static final long MAX_BUSY_MILLIS = 5_000;
 
   private record Alarm(long time, JobRunner job) {}
 
   private final Config config;
-  private final InstantSource clock;
+  private final JobRunner.Shared shared;
   private final JobTable table;
   private final Shortage shortage;
   private final JobCommands commands;
@@ -54,9 +55,9 @@ final class JobTimer {
   private boolean mustVisitAll = true;
   private long lastNow;
 
-  JobTimer(Config config, InstantSource clock, JobTable table) {
+  JobTimer(Config config, JobRunner.Shared shared, JobTable table) {
     this.config = config;
-    this.clock = clock;
+    this.shared = shared;
     this.table = table;
     shortage = new Monitor(config, false).shortage;
     commands = new JobCommands(config, this::markStale, wakeUps::release);
@@ -147,7 +148,7 @@ final class JobTimer {
   }
 
   private long now() {
-    long now = clock.millis();
+    long now = shared.clock().millis();
     mustVisitAll |= now < lastNow; // the times of the alarms no longer apply
     lastNow = now;
     return now;
@@ -190,7 +191,10 @@ final class JobTimer {
   private long startDueChecks() {
     while (!due.isEmpty() && !isClosed()) {
       if (busy.size() >= MAX_BUSY) {
-        long leftMillis = MAX_BUSY_MILLIS - busy.firstEntry().getValue().elapsedMillis();
+        long age = busy.firstEntry().getValue().elapsedMillis();
+        Stopwatch silence = shared.lastRead().get();
+        long silentMillis = silence == null ? age : Math.min(age, silence.elapsedMillis());
+        long leftMillis = Math.min(MAX_SILENT_MILLIS - silentMillis, MAX_BUSY_MILLIS - age);
         if (leftMillis > 0) {
           return leftMillis;
         }

@@ -17,8 +17,8 @@ import java.util.Optional;
 import java.util.TreeMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
 import javax.net.ssl.SSLContext;
 
 /**
@@ -45,6 +45,7 @@ public final class Jobs implements AutoCloseable {
   private final JobTimer timer;
   private final CountDownLatch finished = new CountDownLatch(1);
   private volatile Thread thread; // of the timer
+  private volatile boolean storeReached;
 
   private Jobs(Builder builder) {
     config = new Config(builder.options);
@@ -56,10 +57,10 @@ public final class Jobs implements AutoCloseable {
             builder.errorMessages,
             this::isClosed,
             new AtomicLong(),
-            new AtomicBoolean(),
+            new AtomicReference<>(),
             this::wakeTimer);
     table = new JobTable(config, builder.options.kind, shared);
-    timer = new JobTimer(config, builder.clock, table);
+    timer = new JobTimer(config, shared, table);
   }
 
   /** Returns a builder for the options that all jobs share. */
@@ -214,10 +215,12 @@ public final class Jobs implements AutoCloseable {
   public Status status() {
     var each = new TreeMap<String, JobStatus>();
     table.all().forEach(job -> job.status().ifPresent(status -> each.put(job.name, status)));
-    if (table.all().isEmpty() && (config.local ? thread != null : timer.hasObserved())) {
-      shared.storeReached().set(true); // a service without jobs must pass its startup probe
+    // A service without jobs reads no record, but must pass its startup probe.
+    boolean isIdle = table.all().isEmpty() && (config.local ? thread != null : timer.hasObserved());
+    if (isIdle || shared.lastRead().get() != null) {
+      storeReached = true;
     }
-    return new Status(isRunning(), shared.storeReached().get(), Collections.unmodifiableMap(each));
+    return new Status(isRunning(), storeReached, Collections.unmodifiableMap(each));
   }
 
   /**
