@@ -1,5 +1,6 @@
 package electionagent.client;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -7,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
+import org.junit.jupiter.api.function.Executable;
 
 final class CheckpointTest {
   @TestFactory
@@ -22,11 +24,17 @@ final class CheckpointTest {
   private static void checkValue(Vectors row) {
     String whole = row.string("text").repeat((int) row.number("times"));
     String value = row.flag("cut") ? whole.substring(0, whole.length() - 1) : whole;
-    Runnable check = () -> Limits.requireCheckpoint(value, row.flag("local"));
+    expect(row, () -> Limits.requireCheckpoint(value, row.flag("local")));
+    if (!row.flag("local")) {
+      expect(row, () -> new Lease(1).writeCheckpoint(value));
+    }
+  }
+
+  private static void expect(Vectors row, Executable check) {
     if (row.string("error").isEmpty()) {
-      check.run();
+      assertDoesNotThrow(check);
     } else {
-      String message = assertThrows(ConfigException.class, check::run).getMessage();
+      String message = assertThrows(ConfigException.class, check).getMessage();
       assertTrue(message.contains(row.string("error")), message);
     }
   }

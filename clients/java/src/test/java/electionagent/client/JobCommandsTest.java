@@ -36,11 +36,13 @@ final class JobCommandsTest {
             + event("elected", "early", "electctl/jobs.1")
             + event("resigned", "run", "web.1")
             + event("resigned", "café", "electctl/jobs.1")
+            + event("resigned", "host", "web.trigger.example.0123456789ab")
+            + event("resigned", "triggered", "web.trigger.0123456789ab")
             + event("expired", "killed", "electctl/jobs.2");
     for (byte value : text.getBytes(UTF_8)) {
       reader.accept(new byte[] {value});
     }
-    assertEquals(List.of("café", "killed"), commanded);
+    assertEquals(List.of("café", "triggered", "killed"), commanded);
     assertFalse(commands.takeRecheck());
   }
 

@@ -91,6 +91,12 @@ final class JobsTest {
   }
 
   @Test
+  void constructedLeaseHasAnAttempt() {
+    assertEquals(1, new Lease(1).attempt());
+    assertEquals(7, new Lease(1, null, 7).attempt());
+  }
+
+  @Test
   void maxRunsMustBePositive() {
     assertThrows(ConfigException.class, () -> builder.maxRuns(0));
   }
