@@ -57,7 +57,8 @@ final class JobChangesTest {
     try (var jobs = builder.build(); var threads = Executors.newCachedThreadPool()) {
       jobs.supervise();
       Callable<Void> change = () -> {
-        for (var random = new Random(seeds.incrementAndGet()); runs.get() < 200; Thread.sleep(2)) {
+        for (var random = new Random(seeds.incrementAndGet()); runs.get() < 200; ) {
+          Thread.sleep(random.nextInt(40)); // no run starts while a change is pending
           String name = names.get(random.nextInt(names.size()));
           now.addAndGet(500);
           jobs.status();
