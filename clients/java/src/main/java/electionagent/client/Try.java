@@ -10,6 +10,9 @@ import java.util.concurrent.CountDownLatch;
  * Another thread campaigns, renews and resigns, so that no interrupt of the caller loses a lease.
  */
 final class Try {
+  private static final long MAX_RESERVATION_MILLIS = 2_000;
+  private static final long POLL_INTERVAL_MILLIS = 50;
+
   private final Config config;
   private final Monitor monitor;
   private final Client client;
@@ -194,6 +197,24 @@ final class Try {
 
   /** Returns after a grant or a conflict. */
   private void campaignAtNextEndpoint() throws InterruptedException {
+    Stopwatch began = config.clocks.start();
+    Reply reply = send();
+    // An exact name passes through the agent's queue, which can keep a vacancy for another.
+    while (isUndecided(reply) && began.elapsedMillis() < MAX_RESERVATION_MILLIS) {
+      Thread.sleep(POLL_INTERVAL_MILLIS);
+      reply = send();
+    }
+    if (!reply.elected() && !isConflict(reply, session.name(), mayHaveWon)) {
+      client.skip(client.index(), Call.Suspicion.FAILURE);
+      throw new UnavailableException("no agent grants the lease; it may be in standby");
+    }
+  }
+
+  private static boolean isUndecided(Reply reply) {
+    return !reply.elected() && (reply.string("leader") + reply.string("blocked")).isEmpty();
+  }
+
+  private Reply send() throws InterruptedException {
     final Stopwatch sent = config.clocks.start();
     final boolean before = mayHaveWon;
     mayHaveWon = true;
@@ -212,10 +233,7 @@ final class Try {
     }
     mayHaveWon = before || client.wasRepeated();
     session.succeeded();
-    if (!reply.elected() && !isConflict(reply, session.name(), mayHaveWon)) {
-      client.skip(client.index(), Call.Suspicion.FAILURE);
-      throw new UnavailableException("no agent grants the lease; it may be in standby");
-    }
+    return reply;
   }
 
   private static boolean mayHaveBeenExecuted(ElectionException e) {
