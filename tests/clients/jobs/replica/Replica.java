@@ -210,14 +210,14 @@ final class Replica {
         () -> {
           try {
             emit(event, ",\"error\":null,\"ran\":" + call.call());
-          } catch (Exception e) {
+          } catch (Throwable e) {
             emit(event, ",\"error\":" + quote(kindOf(e)) + ",\"message\":" + quote(e.toString()));
           }
           return null;
         });
   }
 
-  private static String kindOf(Exception error) {
+  private static String kindOf(Throwable error) {
     if (error instanceof ConfigException) {
       return "config";
     } else if (error instanceof AuthException) {

@@ -25,6 +25,7 @@ final class Try {
   private volatile boolean stopped;
   private volatile Lease granted;
   private boolean interruptible = true; // the campaign has not ended
+  private boolean needsRenewal; // the grant has no deadline yet
   private boolean mayHaveWon; // a request has an unknown outcome, and can still arrive
 
   Try(Client client, Monitor monitor) {
@@ -98,7 +99,7 @@ final class Try {
     try {
       lease.interruptOnCancel(caller);
       if (!leadership.enter()) {
-        throw stopped ? closed() : new UnavailableException("the lease was granted too late");
+        throw notStarted();
       }
       job.run(lease);
     } catch (Exception e) {
@@ -117,6 +118,10 @@ final class Try {
     }
   }
 
+  private RuntimeException notStarted() {
+    return stopped ? closed() : new UnavailableException("the lease was granted too late");
+  }
+
   private static LeaseLostException canceled(Lease lease, Exception cause) {
     String message = "the work was canceled, because its lease has ended";
     return new LeaseLostException(
@@ -133,6 +138,8 @@ final class Try {
       } finally {
         release();
       }
+    } catch (InterruptedException e) {
+      failure = closed(); // a caller that was interrupted no longer waits for the result
     } catch (RuntimeException | Error e) {
       failure = e;
     } finally {
@@ -140,9 +147,9 @@ final class Try {
     }
   }
 
-  private void lead(Resources resources) {
-    if (stopped) {
-      throw closed();
+  private void lead(Resources resources) throws InterruptedException {
+    if (stopped || (needsRenewal && !session.confirm(granted))) {
+      throw notStarted();
     }
     var held = new Leadership(config, monitor, null, granted);
     held.hold(
@@ -164,7 +171,7 @@ final class Try {
   }
 
   /** The name stays, so that an agent can recover a lease whose response was lost. */
-  private void campaign() {
+  private void campaign() throws InterruptedException {
     ElectionException error = null;
     try {
       session.beginCampaign();
@@ -185,8 +192,6 @@ final class Try {
       }
       monitor.remember(error);
       throw error;
-    } catch (InterruptedException e) {
-      throw closed(); // a caller that was interrupted no longer waits for the result
     } finally {
       synchronized (this) {
         interruptible = false;
@@ -197,8 +202,8 @@ final class Try {
 
   /** Returns after a grant or a conflict. */
   private void campaignAtNextEndpoint() throws InterruptedException {
-    Stopwatch began = config.clocks.start();
     Reply reply = send();
+    Stopwatch began = config.clocks.start();
     // An exact name passes through the agent's queue, which can keep a vacancy for another.
     while (isUndecided(reply) && began.elapsedMillis() < MAX_RESERVATION_MILLIS) {
       Thread.sleep(POLL_INTERVAL_MILLIS);
@@ -227,8 +232,11 @@ final class Try {
     }
     if (reply.elected()) {
       Lease lease = session.newLease(reply.number("token"));
-      // A campaign that does not wait has a usable deadline, so no renewal has to confirm it.
-      lease.extend(sent, reply.number("expires_in"));
+      // A prompt grant has a usable deadline. A JVM's first request can take most of a short term.
+      needsRenewal = sent.elapsedMillis() > config.termMillis / 3;
+      if (!needsRenewal) {
+        lease.extend(sent, reply.number("expires_in"));
+      }
       granted = lease;
     }
     mayHaveWon = before || client.wasRepeated();
