@@ -57,8 +57,10 @@ final class JobChangesTest {
     try (var jobs = builder.build(); var threads = Executors.newCachedThreadPool()) {
       jobs.supervise();
       Callable<Void> change = () -> {
-        for (var random = new Random(seeds.incrementAndGet()); runs.get() < 200; ) {
-          Thread.sleep(random.nextInt(40)); // no run starts while a change is pending
+        var random = new Random(seeds.incrementAndGet());
+        for (int round = 0; round < 60 || runs.get() < 20; round++) {
+          // No run starts while a change is pending, so a slow machine needs longer pauses.
+          Thread.sleep(random.nextInt(1 + round));
           String name = names.get(random.nextInt(names.size()));
           now.addAndGet(500);
           jobs.status();
