@@ -163,6 +163,7 @@ def test_a_caller_that_gives_up_leaves_no_lease(bare_rig, start, phase):
         proxy.faults["POST"].append(lambda exchange: (exchange.fetch(abort_on_close=False), hang(exchange)))
     replica = start("a", proxy.url)
     assert replica.try_run("gate", timeout=1000) is not False
+    proxy.faults["POST"].clear()  # a runtime that starts slowly is canceled before it has sent the campaign
     becomes_vacant(agent)
     assert replica.try_run() is True
 
