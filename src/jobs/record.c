@@ -131,6 +131,7 @@ bool job_record_parse(struct str text, struct job_record *out)
     }
     if (is_job) {
         job_text_set(out->schedule, sizeof out->schedule, get_text(job, "schedule"));
+        out->overdue = get_time(job, "overdue_at");
         out->forgotten = json_is_true(json_object_get(job, "forgotten"));
         parse_attempt(json_object_get(job, "attempt"), &out->attempt);
         parse_attempt(json_object_get(job, "last_failure"), &out->last_failure);
@@ -202,6 +203,7 @@ static void format(struct buf *out, const struct job_record *record, size_t text
     buf_add_str(out, STR("\"job\":{"));
     add_text(out, "schedule", record->schedule, text_limit);
     add_time(out, "due_at", record->due);
+    add_time(out, "overdue_at", record->overdue);
     if (record->forgotten) {
         buf_add_str(out, STR("\"forgotten\":true,"));
     }
@@ -237,6 +239,7 @@ static void shorten(struct job_record *record, unsigned step, size_t *text_limit
     case 3:
         record->history[0] = '\0';
         record->next.us = 0;
+        record->overdue.us = 0;
         record->retry = (struct job_retry){.max_attempts = 0};
         record->attempt.error[0] = '\0';
         break;

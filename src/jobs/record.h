@@ -3,8 +3,8 @@
  * checkpoint:
  *
  *  {"invoked_at":…,"finished_at":…,"host":…,"candidate":…,
- *   "job":{"schedule":…,"due_at":…,"forgotten":true,"runner":…,"next_at":…,"requested_at":…,"paused_until":…,
- *          "retry_at":…,"max_attempts":…,"history":…,"attempt":ATTEMPT,"last_failure":ATTEMPT}}
+ *   "job":{"schedule":…,"due_at":…,"overdue_at":…,"forgotten":true,"runner":…,"next_at":…,"requested_at":…,
+ *          "paused_until":…,"retry_at":…,"max_attempts":…,"history":…,"attempt":ATTEMPT,"last_failure":ATTEMPT}}
  *
  *  ATTEMPT: {"result":…,"status":…,"number":…,"host":…,"period":…,"invoked_at":…,"started_at":…,
  *            "duration_ms":…,"error":…,"local_time":…}
@@ -92,8 +92,9 @@ struct job_record {
     struct job_attempt attempt;
     /* A cron expression, or a text such as "once per 1d". Empty in the first format. */
     char schedule[JOB_SCHEDULE_BYTES];
-    struct wall due; /* the job is overdue after this time; 0 in the first format */
-    bool forgotten;  /* set by `electctl jobs forget`; lists and metrics omit the job */
+    struct wall due;     /* the job is overdue after this time; 0 in the first format */
+    struct wall overdue; /* a service's own deadline, which replaces `due`; 0 if it has none */
+    bool forgotten;      /* set by `electctl jobs forget` or a library; lists and metrics omit the job */
     enum job_runner runner;
     struct wall next;         /* the next scheduled time, as of the runner's last write */
     struct wall requested;    /* one more time, from `electctl jobs run` or a service's previous schedule */

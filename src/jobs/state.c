@@ -56,11 +56,16 @@ bool job_is_silenced(const struct job_record *record, struct wall now)
     return now.us <= silence_end_us(record);
 }
 
+static int64_t deadline_us(const struct job_record *record)
+{
+    return record->overdue.us != 0 ? record->overdue.us : record->due.us;
+}
+
 struct wall job_due(const struct job_record *record)
 {
     int64_t end_us = silence_end_us(record);
-    bool is_postponed = record->due.us != 0 && record->due.us < end_us;
-    return (struct wall){is_postponed ? end_us : record->due.us};
+    bool is_postponed = record->due.us != 0 && deadline_us(record) < end_us;
+    return (struct wall){is_postponed ? end_us : deadline_us(record)};
 }
 
 enum job_result job_attempt_result(const struct job_record *record, bool has_leader, struct wall now)
@@ -83,7 +88,8 @@ enum job_state job_state(const struct job_record *record, bool has_leader, struc
      * due time is then too late as well, and would hide missed runs. Report such a job as overdue.
      */
     bool from_future = record->success.finished.us > now.us + CLOCK_AHEAD_MAX_US;
-    if (record->due.us != 0 && !job_is_silenced(record, now) && (now.us > record->due.us || from_future)) {
+    if (record->due.us != 0 && !job_is_silenced(record, now) &&
+        (now.us > deadline_us(record) || from_future)) {
         return JOB_OVERDUE;
     }
     if (job_result_is_failure(result)) {

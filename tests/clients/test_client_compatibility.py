@@ -1,5 +1,4 @@
 """Programs that were written against a release work with today's libraries, and its libraries and agent work beside today's."""
-import itertools
 import re
 import shutil
 import time
@@ -156,25 +155,27 @@ def test_released_and_current_libraries_share_jobs(bare_rig, language, release, 
 
 @pytest.mark.parametrize("release", SAMPLE)
 def test_a_rollback_after_deadlines_triggers_and_removals_starts_no_run(bare_rig, language, release, start, tmp_path):
-    """The released library takes an early deadline for a missed run, unless the latest time has succeeded."""
-    agent, slot, jobs = bare_rig.agent, Slot(3600), ("unused", "triggered", "removed")
+    """The released library would take an early `due_at` for a missed run."""
+    agent, slot, jobs = bare_rig.agent, Slot(3600), ("unused", "triggered", "removed", "new")
     (command,) = programs_with_released_library(release, language, tmp_path, replica_path(language))
     old, rolled_back = (Replica(command, agent.url, name="old") for _ in range(2))
     bare_rig.programs += [old, rolled_back]
     new = start("new")
     new.send("overdue 60000")
-    for replica, job in itertools.product((old, new, rolled_back), jobs):
-        replica.add(job, slot.schedule)
+    for replica in old, new, rolled_back:
+        for job in jobs[:3] if replica is old else jobs:
+            replica.add(job, slot.schedule)
     old.supervise()
     wait_for(lambda: len(listed(agent)) == 3, "the registrations")
-    assert [completions([old], job) for job in jobs] == [[]] * 3
+    assert [completions([old], job) for job in jobs] == [[]] * 4
 
     assert new.supervise().remove("removed").trigger("triggered")["error"] is None
-    wait_for(lambda: stored(agent, "triggered")["due_at"] == timestamp(slot.at + 60) and "removed" not in listed(agent), "the changes")
+    has_result(agent, "succeeded", job="triggered")
+    wait_for(lambda: [job["due_at"] for job in listed(agent).values()] == [timestamp(slot.at + 60)] * 3, "the changes")
     completions([new])
     rolled_back.add("tick", "@every 1s").supervise()
-    rolled_back.wait_for(lambda: len(rolled_back.times("completed", "tick")) >= 2 and len(listed(agent)) == 4, "the checks")
-    assert [completions([rolled_back], job) for job in jobs] == [[]] * 3 and rolled_back.messages == []
+    rolled_back.wait_for(lambda: len(rolled_back.times("completed", "tick")) >= 2 and len(listed(agent)) == 5, "the checks")
+    assert [completions([rolled_back], job) for job in jobs] == [[]] * 4 and rolled_back.messages == []
 
 
 @pytest.mark.timed

@@ -116,6 +116,20 @@ def test_a_job_changes_the_jobs_on_local(start):
     assert replica.trigger()["error"] == "config"
 
 
+@thorough
+@every_language
+def test_a_frequent_job_does_not_wait_behind_rare_ones(bare_rig, start):
+    proxy, replica, has_arrived = bare_rig.proxy, start("a", bare_rig.proxy.url), threading.Event()
+    proxy.default = lambda exchange: (job_of(exchange) == "tick" and has_arrived.set(), has_arrived.wait(240), forward(exchange))
+    for number in range(600):
+        replica.send(f"add rare-{number} return 0 0 @every 8760h")
+    replica.send("add tick return 0 0 @every 1s")
+    replica.supervise()
+    wait_for(has_arrived.is_set, "the check")
+    jobs = [job_of(request) for request in proxy.sent("GET")]
+    assert len(set(jobs[:jobs.index("tick")])) < 300
+
+
 # --- remove ---
 
 
@@ -239,7 +253,8 @@ def test_overdue_after_sets_the_deadline(bare_rig, start):
         replica.send(f"overdue {overdue_ms}")
         define("report", slot.schedule)
         due = timestamp(slot.at + (overdue_ms // 1000 or slot.interval // 2))
-        wait_for(lambda due=due: stored(agent).get("due_at") == due, "the deadline")
+        wait_for(lambda due=due: listed(agent).get("report", {}).get("due_at") == due and is_vacant(agent), "the deadline")
+        assert Electctl(agent).run("jobs", "pause", "report", "--for=1s")[0] == 0 and listed(agent)["report"]["due_at"] == due
     replica.send("overdue 1000")
     replica.add("hangs", "@every 1s", "gate")
     wait_for(lambda: listed(agent).get("hangs", {}).get("state") == "overdue", "the alert")
@@ -317,13 +332,13 @@ def test_trigger_does_not_wait_out_an_outage_that_begins_under_its_lease(bare_ri
 
 @thorough
 @every_language
-def test_trigger_follows_a_retry_and_a_pending_request(bare_rig, start):
+def test_trigger_waits_for_a_retry_and_shares_a_pending_request(bare_rig, start):
     agent, slot = bare_rig.agent, Slot(-600)
     store_checkpoint(agent, "report", with_members(slot.record(), attempt={**other_attempt("failed", slot.at), "started_at": timestamp(slot.at)}))
     replica = start("a", max_runs=1).add("report", slot.schedule, "gate").supervise()
     replica.expect("started")
     replica.add("export", slot.schedule)
-    assert [replica.trigger(job)["error"] for job in ("report", "export", "export")] == [None] * 3
+    assert [replica.trigger(timeout=200)["error"], replica.trigger("export")["error"], replica.trigger("export")["error"]] == ["other", None, None]
     replica.send("open")
     has_result(agent, "succeeded", job="export")
     assert completions([replica]) == [slot.at] and len(completions([replica], "export")) == 1

@@ -20,7 +20,7 @@ from job_chaos_agents import PrivateAgent
 from job_scenario import LANGUAGES
 
 TENANTS, EDITS, KILL_INTERVAL = 300, 60, 8
-TERM_S, RUN_S = 5, 0.5
+TERM_S, RUN_S = 5, 1.5
 # A later time replaces a run that is still owed, so a job's times leave room for a takeover.
 MIN_GAP_S = 30
 INTERVALS_S = range(MIN_GAP_S, 2 * MIN_GAP_S)
@@ -128,7 +128,7 @@ def test_every_time_that_all_living_replicas_had_runs_once(bare_rig):
             for replica in living():
                 replica.apply(*edit)
             if second % KILL_INTERVAL == KILL_INTERVAL - 1:
-                rng.choice(living(time.time())).crash()
+                max(living(time.time()), key=lambda one: len(one.all("started")) - len(one.completions)).crash()
                 launch()
         times = itertools.product(table, range(began, began + EDITS))
         owed = {(job, at) for job, at in times if living(at) and all(one.had(job, at) for one in living(at))}

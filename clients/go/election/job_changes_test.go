@@ -142,14 +142,14 @@ func TestARemovedJobIsFreedAfterItsLastCheck(t *testing.T) {
 	for number := range count {
 		succeed(t, j.Add(fmt.Sprint(number), distantSchedule, doNothing, JobOptions{}))
 	}
-	isIdle := func() bool { return j.timer.checks == 0 && j.timer.untilNext(j.now()) > 0 }
+	isIdle := func() bool { return j.timer.checks+len(j.timer.due) == 0 && j.timer.untilNext(j.now()) > 0 }
 	j.waitFor(t, "the registrations", isIdle)
 	for number := range count {
 		succeed(t, j.Remove(fmt.Sprint(number)))
 	}
 	j.waitFor(t, "the retirements", isIdle)
 	j.advance(6 * time.Minute)
-	j.waitFor(t, "the last checks", func() bool { return len(j.jobs)+len(j.timer.queue)+j.timer.busy == 0 })
+	j.waitFor(t, "the last checks", func() bool { return len(j.jobs)+len(j.timer.queue)+len(j.timer.due)+j.timer.busy == 0 })
 	for number := range count {
 		if !j.stored(fmt.Sprint(number)).forgotten {
 			t.Fatalf("job %d is not retired", number)

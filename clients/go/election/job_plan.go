@@ -56,8 +56,7 @@ type plan struct {
 
 	seen attempt // the latest one, in case the record is lost
 
-	wasListed      bool // whether it has read a record that was not retired
-	hasNewDeadline bool // whether a change has affected overdueAfter
+	wasListed bool // whether it has read a record that was not retired
 }
 
 // jobRules are the arguments of a job that affect its record.
@@ -79,7 +78,6 @@ func (p *plan) change(rules jobRules, now millis) {
 		}
 		p.addedAt = now
 	}
-	p.hasNewDeadline = p.hasNewDeadline || rules.overdueAfter != p.overdueAfter
 	p.jobRules = rules
 }
 
@@ -200,7 +198,7 @@ func (p *plan) finish(run, stored record, o outcome, candidate string, now milli
 	}
 	r.retryAt, r.maxAttempts = 0, 0
 	r.success = success{own.period, now, p.host, candidate}
-	r.dueAt, r.nextAt = p.dueAt(own.startedAt, o.duration), p.next(own.startedAt)
+	r.dueAt, r.overdueAt, r.nextAt = p.dueAt(own.startedAt)+o.duration, p.overdueAt(own.startedAt), p.next(own.startedAt)
 	if r.requestedAt <= own.period {
 		r.requestedAt = 0
 	}
@@ -271,20 +269,15 @@ func (p *plan) withCarriedRun(r record, now millis) record {
 
 // withDeadline applies another overdueAfter to the next run, unless the job is behind.
 func (p *plan) withDeadline(r record, scheduled millis) record {
-	// Releases before 1.3 take an early due time for a missed run, unless that run is finished.
-	isSafe := p.overdueAfter != 0 && r.isFinished(scheduled)
-	if r.forgotten || (!isSafe && !p.hasNewDeadline) {
-		return r
-	}
-	if isBehind := r.nextAt != p.next(scheduled) || r.attempt.isUnsuccessful(); !isBehind {
-		r.dueAt = p.dueAt(scheduled, r.attempt.duration)
+	if isBehind := r.nextAt != p.next(scheduled) || r.attempt.isUnsuccessful(); !isBehind && !r.forgotten {
+		r.overdueAt = p.overdueAt(scheduled)
 	}
 	return r
 }
 
 func (p *plan) registered(r record, scheduled millis) record {
 	if r.schedule != p.schedule.text || r.dueAt == 0 {
-		r.schedule, r.dueAt = p.schedule.text, p.dueAt(scheduled, r.attempt.duration)
+		r.schedule, r.dueAt, r.overdueAt = p.schedule.text, p.dueAt(scheduled)+r.attempt.duration, p.overdueAt(scheduled)
 		r.attempt.localTime = 0 // of another zone
 	} else if r.runner == serviceRunner {
 		return r
@@ -307,21 +300,17 @@ func (p *plan) isOwed(r record, scheduled millis) bool {
 	case 0 < r.nextAt && r.nextAt <= scheduled: // dueAt includes the duration of the last run
 		return true
 	}
-	following := p.next(scheduled)
-	if r.nextAt == following && following < r.dueAt { // its writer may have another deadline
-		return false
-	}
-	return r.dueAt < min(p.defaultDeadline(following), p.dueAt(scheduled, 0))
+	return r.dueAt < p.dueAt(scheduled)
 }
 
 // postponed corrects the due time of a host whose zone data has earlier times. It would look like a
 // missed run, and make the job overdue once that host is gone.
 func (p *plan) postponed(r record, scheduled millis) record {
-	early := p.next(scheduled) - r.nextAt
+	deadline, early := p.dueAt(scheduled), p.next(scheduled)-r.nextAt
 	isSameNext := 0 < early && early <= maxZoneDifference && r.nextAt-scheduled > maxZoneDifference
-	isUpToDate := isSameNext && r.dueAt+early >= p.dueAt(scheduled, 0)
-	if isUpToDate || p.hasRunEarlier(r, scheduled) {
-		r.dueAt = max(r.dueAt, p.dueAt(scheduled, r.attempt.duration))
+	isUpToDate := isSameNext && r.dueAt+early >= deadline
+	if dueAt := deadline + r.attempt.duration; r.dueAt < dueAt && (isUpToDate || p.hasRunEarlier(r, scheduled)) {
+		r.dueAt, r.overdueAt = dueAt, p.overdueAt(scheduled)
 	}
 	return r
 }
@@ -390,16 +379,17 @@ func (p *plan) start(r record, scheduled, now millis) record {
 	return p.withRetry(r.withAttempt(running))
 }
 
-// dueAt returns when the first run after t is overdue.
-func (p *plan) dueAt(t, lastDuration millis) millis {
-	if p.overdueAfter != 0 {
-		return p.next(t) + p.overdueAfter
-	}
-	return p.defaultDeadline(p.next(t)) + lastDuration
+// dueAt returns the default deadline of the first scheduled time after t.
+func (p *plan) dueAt(t millis) millis {
+	next := p.next(t)
+	return next + min(max((p.next(next)-next)/2, minLateness), maxLateness)
 }
 
-func (p *plan) defaultDeadline(scheduled millis) millis {
-	return scheduled + min(max((p.next(scheduled)-scheduled)/2, minLateness), maxLateness)
+func (p *plan) overdueAt(t millis) millis {
+	if p.overdueAfter == 0 {
+		return 0
+	}
+	return p.next(t) + p.overdueAfter
 }
 
 // pauseAfter returns the time between two tries of something that has been due for this long.

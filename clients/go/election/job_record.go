@@ -42,6 +42,7 @@ type record struct {
 	nextAt      millis // the next scheduled time, for readers that cannot evaluate the schedule
 	requestedAt millis // one more time, from `electctl jobs run` or the previous schedule
 	pausedUntil millis
+	overdueAt   millis  // for readers: replaces dueAt, from which 1.2 infers a missed run
 	retryAt     millis  // for readers: the earliest retry, unless the attempt succeeds
 	maxAttempts int64   // for readers: the limit, if the attempt has reached it
 	lastFailure attempt // before the attempt, and only while that has not failed
@@ -85,7 +86,7 @@ func parseRecord(text string) (r record, err error) {
 	r.attempt, r.lastFailure = job.attempt("attempt"), job.attempt("last_failure")
 	r.runner, r.history = job.text("runner"), job.text("history")
 	r.nextAt, r.requestedAt, r.pausedUntil = job.time("next_at"), job.time("requested_at"), job.time("paused_until")
-	r.retryAt, r.maxAttempts = job.time("retry_at"), job.number("max_attempts")
+	r.overdueAt, r.retryAt, r.maxAttempts = job.time("overdue_at"), job.time("retry_at"), job.number("max_attempts")
 	r.forgotten = string(job.members["forgotten"]) == "true"
 	return r, err
 }
@@ -99,7 +100,9 @@ func (r record) format() string {
 		},
 		func() { r.success.candidate = "" },
 		func() { r.lastFailure = attempt{} },
-		func() { r.history, r.nextAt, r.retryAt, r.maxAttempts, r.attempt.errorText = "", 0, 0, 0, "" },
+		func() {
+			r.history, r.nextAt, r.overdueAt, r.retryAt, r.maxAttempts, r.attempt.errorText = "", 0, 0, 0, 0, ""
+		},
 		func() { r.success.host = "" },
 	} {
 		if text := compactJSON(r.members()); len(text) <= maxTextBytes {
@@ -120,7 +123,8 @@ func (r record) members() fields {
 		job["max_attempts"] = r.maxAttempts
 	}
 	for name, t := range map[string]millis{
-		"due_at": r.dueAt, "next_at": r.nextAt, "requested_at": r.requestedAt, "paused_until": r.pausedUntil, "retry_at": r.retryAt,
+		"due_at": r.dueAt, "overdue_at": r.overdueAt, "next_at": r.nextAt,
+		"requested_at": r.requestedAt, "paused_until": r.pausedUntil, "retry_at": r.retryAt,
 	} {
 		if t != 0 {
 			job[name] = t.format()

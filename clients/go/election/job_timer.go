@@ -6,16 +6,18 @@ import (
 )
 
 const (
-	maxTimerSleep = 10 * second // the wall clock can be set at any time
-	maxBusyChecks = 128         // thousands would each open a connection, overload the agent and time out
-	maxBusyTime   = time.Second // so that a slow or silent store does not keep the other jobs waiting
+	maxTimerSleep = 10 * second     // the wall clock can be set at any time
+	maxBusyChecks = 128             // thousands would each open a connection, overload the agent and time out
+	maxBusyTime   = time.Second     // so that a slow or silent store does not keep the other jobs waiting
+	maxPatience   = 5 * 60 * second // after that, a rare job no longer yields to frequent ones
 )
 
 // A jobTimer orders the jobs by the time of their next check, so that a change costs the same with
 // any number of jobs. The mutex of Jobs protects it.
 type jobTimer struct {
 	changed chan struct{} // wakes the goroutine that starts the checks
-	queue   checkQueue    // the jobs that have no check in progress
+	queue   checkQueue    // the jobs that wait for the time of their check
+	due     checkQueue    // the jobs that wait for the limit
 	checks  int           // in progress
 	busy    int           // the checks that count toward maxBusyChecks
 	latest  millis        // no check in the queue has ended after this time
@@ -23,15 +25,17 @@ type jobTimer struct {
 
 // A timerEntry is the timer's state of one job.
 type timerEntry struct {
-	checkedAt, nextCheck millis
-	position             int // in the queue
-	queued, checking     bool
-	stale                bool // the record or the definition may have changed since the last check began
+	checkedAt millis
+	queue     *checkQueue // nil during a check
+	rank      millis      // orders that queue
+	position  int         // in that queue
+	checking  bool
+	stale     bool // the record or the definition may have changed since the last check began
 }
 
 // markStale causes a check now, or after the current one.
 func (t *jobTimer) markStale(one *job) {
-	if one.stale = true; !one.checking {
+	if one.stale = true; !one.checking && one.queue != &t.due {
 		t.push(one, 0)
 		t.wake()
 	}
@@ -45,25 +49,37 @@ func (t *jobTimer) wake() {
 }
 
 func (t *jobTimer) push(one *job, nextCheck millis) {
-	if one.nextCheck = nextCheck; one.stale {
-		one.nextCheck = 0
+	if one.rank = nextCheck; one.stale {
+		one.rank = 0
 	}
-	if one.queued {
+	if one.queue != nil {
 		heap.Fix(&t.queue, one.position)
 	} else {
 		heap.Push(&t.queue, one)
 	}
 }
 
-func (t *jobTimer) pop() *job { return heap.Pop(&t.queue).(*job) }
+// advance makes the checks due whose time is at most until. The job with the nearest next time goes
+// first, because that time would replace its run.
+func (t *jobTimer) advance(now, until millis) {
+	for len(t.queue) > 0 && t.queue[0].rank <= until {
+		one := heap.Pop(&t.queue).(*job)
+		if one.rank = now + maxPatience; one.definition != nil {
+			one.rank = min(one.rank, millis(one.definition.rules.schedule.next(int64(now/second)))*second)
+		}
+		heap.Push(&t.due, one)
+	}
+}
 
-func (t *jobTimer) mayStart() bool { return len(t.queue) > 0 && t.busy < maxBusyChecks }
+func (t *jobTimer) pop() *job { return heap.Pop(&t.due).(*job) }
 
-// untilNext is 0 if a check is due and may start.
+func (t *jobTimer) mayStart() bool { return len(t.due) > 0 && t.busy < maxBusyChecks }
+
+// untilNext returns the time until another check is due.
 func (t *jobTimer) untilNext(now millis) time.Duration {
 	wait := maxTimerSleep
-	if t.mayStart() {
-		wait = min(wait, max(0, t.queue[0].nextCheck-now))
+	if len(t.queue) > 0 {
+		wait = min(wait, max(0, t.queue[0].rank-now))
 	}
 	return time.Duration(wait) * time.Millisecond
 }
@@ -93,7 +109,7 @@ type checkQueue []*job
 
 func (q checkQueue) Len() int { return len(q) }
 
-func (q checkQueue) Less(a, b int) bool { return q[a].nextCheck < q[b].nextCheck }
+func (q checkQueue) Less(a, b int) bool { return q[a].rank < q[b].rank }
 
 func (q checkQueue) Swap(a, b int) {
 	q[a], q[b] = q[b], q[a]
@@ -102,14 +118,14 @@ func (q checkQueue) Swap(a, b int) {
 
 func (q *checkQueue) Push(element any) {
 	one := element.(*job)
-	one.position, one.queued = len(*q), true
+	one.position, one.queue = len(*q), q
 	*q = append(*q, one)
 }
 
 func (q *checkQueue) Pop() any {
 	last := len(*q) - 1
 	one := (*q)[last]
-	one.queued = false
+	one.queue = nil
 	(*q)[last], *q = nil, (*q)[:last] // the array must not keep a removed job alive
 	return one
 }

@@ -75,17 +75,13 @@ func (r record) requested(now millis) (record, bool, error) {
 		return r, false, fmt.Errorf("%w: it is paused until %s", ErrJobBusy, r.pausedUntil.format())
 	case at > r.success.invokedAt && (at > last.period || (at == last.period && last.number == 0)):
 		return r, false, nil
-	case last.isUnsuccessful():
+	case last.isUnsuccessful() && !r.forgotten:
 		r.attempt.number, r.requestedAt, r.retryAt, r.maxAttempts = 0, last.period, 0, 0
 	default: // a time that is not later than the last run would count as finished
 		at = max(now, max(last.period, r.success.invokedAt)+second)
 		r.requestedAt = at - at%second
 	}
 	return r, true, nil
-}
-
-func (r record) isRunningRetry() bool {
-	return r.attempt.result == "running" && (r.attempt.number > 1 || r.lastFailure.period == r.attempt.period)
 }
 
 // A trigger is one call of Trigger. It has a lease of its own, whose end wakes the replicas.
@@ -144,10 +140,6 @@ func (t *trigger) try(ctx context.Context, wait time.Duration) error {
 	if t.awaitsRunner(first) {
 		return errUnattended
 	}
-	follows := first.isRunningRetry() // that retry serves the request
-	if follows {
-		wait = 0
-	}
 	defer t.resignInBackground()
 	switch err := t.acquireBriefly(ctx, wait); {
 	case err != nil:
@@ -156,8 +148,6 @@ func (t *trigger) try(ctx context.Context, wait time.Duration) error {
 		return t.write(ctx)
 	case t.rival == "":
 		return fmt.Errorf("%w: cannot take the lease; the agent may be in standby", ErrUnavailable)
-	case follows:
-		return nil
 	}
 	return obstacle{fmt.Sprintf("its lease is held by %q", t.rival)}
 }

@@ -2,6 +2,7 @@ package election
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -118,7 +119,8 @@ func (j *Jobs) startDueChecks(ctx context.Context, allStale bool) time.Duration 
 			}
 		}
 	}
-	for j.timer.untilNext(now) <= 0 {
+	j.timer.advance(now, now)
+	for j.timer.mayStart() {
 		j.startCheck(ctx, j.timer.pop())
 	}
 	return j.timer.untilNext(now)
@@ -129,12 +131,13 @@ func (j *Jobs) startDueChecks(ctx context.Context, allStale bool) time.Duration 
 func (j *Jobs) startLastChecks(ctx context.Context) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	j.timer.advance(j.now(), math.MaxInt64)
 	for j.timer.mayStart() {
 		if one := j.timer.pop(); one.removal != nil && one.removal.isPending {
 			j.startCheck(ctx, one)
 		}
 	}
-	return j.timer.checks > 0 || len(j.timer.queue) > 0
+	return j.timer.checks > 0 || len(j.timer.due) > 0
 }
 
 // startCheck requires the mutex.

@@ -58,7 +58,6 @@ export interface Rules {
 export class Plan {
   readonly #host: string
   #rules: Rules
-  #hasNewDeadline = false // since `change`
   #carried = 0 // a time that was due at `change`, until it is over
   #returnedAt: number // after a removal, whose retirement may not be stored
   #finished?: number // a scheduled time, in case the record is lost
@@ -98,7 +97,6 @@ export class Plan {
       if (this.addedAt < due && this.#finished !== due) this.#carried = due
       this.addedAt = now
     }
-    this.#hasNewDeadline ||= rules.overdueAfterMs !== this.#rules.overdueAfterMs
     this.#rules = rules
   }
 
@@ -198,6 +196,7 @@ export class Plan {
       attempt,
       success: { invokedAt: period, finishedAt: now, host, candidate },
       dueAt: this.#dueAt(startedAt, attempt),
+      overdueAt: this.#overdueAt(startedAt),
       nextAt: this.next(startedAt),
       requestedAt: record.requestedAt > period ? record.requestedAt : 0,
       pausedUntil: record.pausedUntil > startedAt ? record.pausedUntil : 0,
@@ -269,13 +268,11 @@ export class Plan {
 
   /** Applies another `overdueAfterMs` to the next run, unless the job is behind. */
   #withDeadline(record: JobRecord, scheduled: number): JobRecord {
-    // Releases before 1.3 take an early due time for a missed run, unless that run is finished.
-    const isSafe = this.#rules.overdueAfterMs > 0 && isFinished(record, scheduled)
-    if (record.forgotten || !(isSafe || this.#hasNewDeadline)) return record
     const last = record.attempt
     const isBehind = record.nextAt !== this.next(scheduled) || (last && last.result !== 'succeeded')
-    const dueAt = this.#dueAt(scheduled, last)
-    return isBehind || dueAt === record.dueAt ? record : { ...record, dueAt }
+    if (isBehind || record.forgotten) return record
+    const overdueAt = this.#overdueAt(scheduled)
+    return overdueAt === record.overdueAt ? record : { ...record, overdueAt }
   }
 
   /** Returns the same object if the job needs no registration. */
@@ -285,7 +282,8 @@ export class Plan {
     if (isCurrent && record.runner === RUNNER) return record
     if (!isCurrent) {
       const attempt = record.attempt && { ...record.attempt, localTime: 0 } // of another zone
-      record = { ...record, schedule, dueAt: this.#dueAt(scheduled, attempt), attempt }
+      const dueAt = this.#dueAt(scheduled, attempt)
+      record = { ...record, schedule, dueAt, overdueAt: this.#overdueAt(scheduled), attempt }
     }
     const retry = record.attempt?.period === record.requestedAt ? {} : NO_RETRY
     return { ...record, ...retry, runner: RUNNER, nextAt: this.next(scheduled) }
@@ -305,9 +303,7 @@ export class Plan {
     if (this.#hasRunEarlier(record, scheduled) || isAbandoned(record, scheduled)) return false
     if (this.addedAt < scheduled || attempt?.period === scheduled) return true
     if (nextAt > 0 && nextAt <= scheduled) return true // dueAt includes the last run's duration
-    const following = this.next(scheduled)
-    if (nextAt === following && following < dueAt) return false // it may be another deadline
-    return dueAt < Math.min(this.#defaultDeadline(following), this.#dueAt(scheduled))
+    return dueAt < this.#dueAt(scheduled)
   }
 
   /**
@@ -321,7 +317,8 @@ export class Plan {
     const isSameNext =
       early > 0 && early <= MAX_ZONE_DIFFERENCE && record.nextAt - scheduled > MAX_ZONE_DIFFERENCE
     const isUpToDate = isSameNext && record.dueAt + early >= this.#dueAt(scheduled)
-    return isUpToDate || this.#hasRunEarlier(record, scheduled) ? { ...record, dueAt } : record
+    if (!isUpToDate && !this.#hasRunEarlier(record, scheduled)) return record
+    return { ...record, dueAt, overdueAt: this.#overdueAt(scheduled) }
   }
 
   /** Whether a host with other zone data has just completed the same local time. */
@@ -377,13 +374,13 @@ export class Plan {
   /** Returns when the first run after `time` is overdue. */
   #dueAt(time: number, last?: Attempt): number {
     const next = this.next(time)
-    const { overdueAfterMs } = this.#rules
-    if (overdueAfterMs) return next + overdueAfterMs
-    return this.#defaultDeadline(next) + (last?.durationMs ?? 0)
+    const lateness = clamp((this.next(next) - next) / 2, MIN_LATENESS, MAX_LATENESS)
+    return next + lateness + (last?.durationMs ?? 0)
   }
 
-  #defaultDeadline(scheduled: number): number {
-    return scheduled + clamp((this.next(scheduled) - scheduled) / 2, MIN_LATENESS, MAX_LATENESS)
+  #overdueAt(time: number): number {
+    const { overdueAfterMs } = this.#rules
+    return overdueAfterMs && this.next(time) + overdueAfterMs
   }
 }
 

@@ -36,6 +36,8 @@ export interface JobRecord {
   schedule: string
   /** The job is overdue after this time. */
   dueAt: number
+  /** For readers: replaces `dueAt`, from which 1.2 infers a missed run. */
+  overdueAt: number
   success?: { invokedAt: number; finishedAt: number; host: string; candidate: string }
   attempt?: Attempt
   /** "service" or "command". */
@@ -60,6 +62,7 @@ export const NO_RETRY = { retryAt: 0, maxAttempts: 0 }
 export const EMPTY_RECORD: JobRecord = {
   schedule: '',
   dueAt: 0,
+  overdueAt: 0,
   runner: '',
   nextAt: 0,
   requestedAt: 0,
@@ -107,6 +110,7 @@ export function parseRecord(text: string): JobRecord {
   return {
     schedule: stringOf(job, 'schedule'),
     dueAt,
+    overdueAt: timeOf(job, 'overdue_at'),
     success: success.invokedAt ? success : undefined,
     attempt: attemptOf(job, 'attempt'),
     runner: stringOf(job, 'runner'),
@@ -137,7 +141,7 @@ function* shorterForms(record: JobRecord): Generator<JobRecord> {
   const success = record.success && { ...record.success, candidate: '' }
   yield (record = { ...record, success })
   yield (record = { ...record, lastFailure: undefined })
-  yield (record = { ...cutErrors(record, 0), history: '', nextAt: 0, ...NO_RETRY })
+  yield (record = { ...cutErrors(record, 0), history: '', nextAt: 0, overdueAt: 0, ...NO_RETRY })
   yield { ...record, success: success && { ...success, host: '' } }
 }
 
@@ -157,6 +161,7 @@ function toJson({ success, ...job }: JobRecord): string {
     job: {
       schedule: job.schedule,
       due_at: formatTime(job.dueAt),
+      overdue_at: optionalTime(job.overdueAt),
       forgotten: job.forgotten || undefined,
       runner: job.runner || undefined,
       next_at: optionalTime(job.nextAt),

@@ -8,12 +8,13 @@ const MAX_SLEEP_MS = 10_000 // the wall clock can be set at any time
 // Thousands of simultaneous checks would each open a connection, and time out together.
 const MAX_BUSY = 128
 const MAX_STANDSTILL_MS = 1000 // so that checks that hang do not keep the other jobs waiting
+const MAX_PATIENCE_MS = 5 * 60_000 // after that, a rare job no longer yields to frequent ones
 
 /** A pass visits only the jobs that are due or have changed, so its cost is that of one job. */
 export class Timer {
   readonly #woken = new Set<Job>()
   readonly #queue = new TimeQueue<Job>()
-  readonly #due = new Set<Job>() // waiting for their check, in order
+  #due = new TimeQueue<Job>() // waiting for their check
   readonly #checking = new Set<Job>()
   readonly #busy = new Set<Job>() // the checks that count toward the limit
   #lastStart = 0 // of a check, on the monotonic clock
@@ -37,7 +38,7 @@ export class Timer {
 
   /** Exempts a check from the limit, because it now waits for the application. */
   stopCounting(job: Job): void {
-    if (this.#busy.delete(job) && this.#due.size > 0) this.#changed.abort()
+    if (this.#busy.delete(job) && this.#due.first) this.#changed.abort()
   }
 
   checkAll({ isReconnection }: { isReconnection: boolean }): void {
@@ -78,17 +79,23 @@ export class Timer {
     if (job.removal?.isFinal) return this.drop(job)
     const waitMs = job.msUntilCheck(now)
     if (waitMs > 0) this.#queue.set(job, now + waitMs)
-    else this.#due.add(job)
+    else this.#addDue(job, now)
+  }
+
+  /** The job with the nearest next time goes first, because that time would replace its run. */
+  #addDue(job: Job, now: number): void {
+    const next = job.definition?.rules.schedule.next(Math.floor(now / 1000)) ?? Infinity
+    this.#due.set(job, Math.min(next * 1000, now + MAX_PATIENCE_MS))
   }
 
   /** Waits for the checks, and gives one more to each removal that is not stored. */
   async #finish(): Promise<void> {
-    this.#due.clear()
+    this.#due = new TimeQueue()
     for (const job of this.jobs.values()) this.#woken.add(job)
     for (;;) {
       const { signal } = (this.#changed = new AbortController())
       for (const job of this.#woken) {
-        if (job.removal?.isPending && !this.#checking.has(job)) this.#due.add(job)
+        if (job.removal?.isPending && !this.#checking.has(job)) this.#addDue(job, Date.now())
       }
       this.#woken.clear()
       const sleepMs = this.#startDueChecks()
@@ -100,7 +107,7 @@ export class Timer {
 
   /** Returns the milliseconds after which another check can start at the latest. */
   #startDueChecks(): number {
-    for (const job of this.#due) {
+    for (let job = this.#due.first; job; job = this.#due.first) {
       if (this.#busy.size >= MAX_BUSY) {
         const leftMs = this.#lastStart + MAX_STANDSTILL_MS - performance.now()
         if (leftMs > 0) return leftMs

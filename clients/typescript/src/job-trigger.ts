@@ -29,17 +29,12 @@ export function requested(record: JobRecord, now: number): JobRecord | undefined
   const succeeded = success?.invokedAt ?? 0
   const isUnstarted = requestedAt > period || (requestedAt === period && last?.number === 0)
   if (requestedAt > succeeded && isUnstarted) return undefined
-  if (last && last.result !== 'succeeded') {
+  if (last && last.result !== 'succeeded' && !record.forgotten) {
     return { ...record, ...NO_RETRY, attempt: { ...last, number: 0 }, requestedAt: period }
   }
   // A time that is not later than the last run would count as finished.
   const time = Math.max(now, period + SECOND, succeeded + SECOND)
   return { ...record, requestedAt: time - (time % SECOND) }
-}
-
-function isRunningRetry({ attempt, lastFailure }: JobRecord): boolean {
-  if (attempt?.result !== 'running') return false
-  return attempt.number > 1 || lastFailure?.period === attempt.period
 }
 
 interface Options {
@@ -106,12 +101,11 @@ export class Trigger {
     if (!this.#requested(first)) return undefined
     if (this.#awaitsRunner(first)) return UNATTENDED
     try {
-      const follows = isRunningRetry(first)
-      const waitMs = follows ? 0 : Math.floor(clamp(this.#leftMs(), 0, MAX_WAIT_MS))
+      const waitMs = Math.floor(clamp(this.#leftMs(), 0, MAX_WAIT_MS))
       const lease = await session.acquireBriefly(this.options.signal, waitMs)
       this.options.signal?.throwIfAborted()
       if (lease) return await this.#store((await this.#read()) ?? first, lease.remaining)
-      if (session.rival) return follows ? undefined : `its lease is held by "${session.rival}"`
+      if (session.rival) return `its lease is held by "${session.rival}"`
       throw new UnavailableError('cannot take the lease; the agent may be in standby')
     } catch (error) {
       if (!(error instanceof LeaseCanceledError)) throw error

@@ -18,7 +18,7 @@ async function startAgent(t, intercept) {
     response.end(JSON.stringify(request.method === 'POST' ? grant : {}))
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
-  t.after(() => server.close().closeAllConnections())
+  t.after(() => (server.close(), server.closeAllConnections()))
   return `127.0.0.1:${server.address().port}`
 }
 

@@ -124,7 +124,7 @@ static enum outcome show(const struct invocation *invocation)
     }
     json_decref(view);
     if (job.record.forgotten) {
-        jobs_note(&job, "retired with electctl jobs forget, so it is not listed or monitored");
+        jobs_note(&job, "retired, so it is not listed or monitored");
     }
     return (enum outcome)session_close(&session.connection, jobs_report(&job, err));
 }

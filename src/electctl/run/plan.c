@@ -267,6 +267,7 @@ static void set_retry(const struct job_plan *plan, struct job_record *record)
 void plan_restore(const struct job_plan *plan, struct job_record *record, bool has_succeeded)
 {
     record->forgotten = false;
+    record->overdue.us = 0;
     record->due = has_succeeded ? due_time(plan, &plan->next, 0) : first_due_time(plan);
     record->next.us = (has_succeeded ? plan->next.at : plan->current.at) * SECOND_US;
     job_text_set(record->schedule, sizeof record->schedule, plan->text);
@@ -291,6 +292,7 @@ void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t
      */
     if (record->due.us == 0 || record->forgotten || future || !has_same_text(plan, record)) {
         record->due = first_due_time(plan);
+        record->overdue.us = 0;
     }
     record->forgotten = false;
     record->runner = JOB_RUNNER_COMMAND;
@@ -315,6 +317,7 @@ void plan_finish(const struct job_plan *plan, struct job_record *record, const c
         job_text_set(record->success.host, sizeof record->success.host, record->attempt.host);
         job_text_set(record->success.candidate, sizeof record->success.candidate, candidate);
         record->due = due_time(plan, &plan->next, record->attempt.duration_ms);
+        record->overdue.us = 0; /* of a service that shares the job */
         record->paused_until.us = 0;
         if (record->requested.us <= record->attempt.period.us) {
             record->requested.us = 0;

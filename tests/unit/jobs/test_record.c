@@ -19,6 +19,7 @@
 
 static const char release_0_3[] = HEAD "\"forgotten\":true,\"attempt\":" FAILURE("") "}}";
 static const char with_zone[] = HEAD "\"attempt\":" FAILURE(TIME("local_time", 6)) "}}";
+static const char with_deadline[] = HEAD TIME("overdue_at", 6) "\"attempt\":" FAILURE("") "}}";
 static const char complete[] =
     HEAD "\"runner\":\"service\"," CONTROLS "\"history\":\"srf\",\"attempt\":" EXPLAINED_FAILURE
          ",\"last_failure\":" EXPLAINED_FAILURE "}}";
@@ -32,7 +33,7 @@ static struct job_record parse(const char *text)
 
 static void every_member_is_written_back(void **state)
 {
-    const char *const texts[] = {release_0_3, with_zone, complete};
+    const char *const texts[] = {release_0_3, with_zone, with_deadline, complete};
     for (size_t i = 0; i < ARRAY_LENGTH(texts); i++) {
         char text[JOB_RECORD_BYTES];
         struct job_record record = parse(texts[i]);

@@ -57,6 +57,7 @@ class Attempt:
 class Record:
     schedule: str = ""
     due_at: int = 0  # the job is overdue after this time
+    overdue_at: int = 0  # for readers: replaces `due_at`, from which 1.2 infers a missed run
     success: Success | None = None
     attempt: Attempt | None = None
     runner: str = ""  # "service" or "command"
@@ -94,6 +95,7 @@ def parse_record(text: str) -> Record:
     return Record(
         schedule=_member(job, "schedule", str),
         due_at=due_at,
+        overdue_at=_time(job, "overdue_at"),
         success=success if success.invoked_at else None,
         attempt=_parse_attempt(job, "attempt"),
         runner=_member(job, "runner", str),
@@ -145,7 +147,7 @@ def _shorter_forms(record: Record) -> Iterator[Record]:
     success = replace(record.success, candidate="") if record.success else None
     yield (record := replace(record, success=success))
     yield (record := replace(record, last_failure=None))
-    record = replace(record, history="", next_at=0, retry_at=0, max_attempts=0)
+    record = replace(record, history="", next_at=0, overdue_at=0, retry_at=0, max_attempts=0)
     yield (record := _cut_errors(record, 0))
     yield replace(record, success=replace(success, host="") if success else None)
 
@@ -169,6 +171,7 @@ def _to_json(record: Record) -> str:
     job = {
         "schedule": record.schedule,
         "due_at": format_time(record.due_at),
+        "overdue_at": record.overdue_at and format_time(record.overdue_at),
         "forgotten": record.forgotten,
         "runner": record.runner,
         "next_at": record.next_at and format_time(record.next_at),

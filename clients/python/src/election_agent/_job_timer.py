@@ -19,6 +19,7 @@ _MAX_SLEEP_MS = 10_000  # the wall clock can be set at any time
 # Thousands of simultaneous checks would time out, because they compete for the interpreter.
 _MAX_BUSY = 128
 _MAX_STANDSTILL = 1.0  # so that checks that hang do not keep the other jobs waiting
+_MAX_PATIENCE_MS = 5 * 60_000  # after that, a rare job no longer yields to frequent ones
 
 
 def _earlier(left: Callable[[], float], seconds: float, since: Stopwatch) -> float:
@@ -39,7 +40,8 @@ class Timer:
         self._drop = drop
         self._changed = Flag()  # wakes the timer, which then replaces it
         self._woken: deque[Job] = deque()
-        self._due: dict[Job, None] = {}  # waiting for their check, in order
+        self._due: set[Job] = set()  # waiting for their check
+        self._turns: list[tuple[int, int, Job]] = []  # the same jobs, as a heap
         self._busy: set[Job] = set()  # the checks that count toward the limit
         self._progress = Stopwatch()  # since a check has started
         self._queue: list[tuple[int, int, Job]] = []  # a heap, in which entries can be outdated
@@ -89,7 +91,7 @@ class Timer:
             self._changed = Flag()
             while self._woken:
                 if (job := self._woken.popleft()) not in self.checking:
-                    self._due[job] = None
+                    self._add_due(job)
             seconds = self._start_due_checks() / 1000
             with self._lock:
                 if not (self.checking or self._woken or self._due):
@@ -115,22 +117,30 @@ class Timer:
         sleep_ms = self._start_due_checks()
         return min(self._queue[0][0] - self._now(), sleep_ms) if self._queue else sleep_ms
 
+    def _add_due(self, job: Job) -> None:
+        """The job with the nearest next time goes first, because that time would replace its run."""
+        if job not in self._due:
+            now, definition = now_ms(), job.definition
+            turn = now + _MAX_PATIENCE_MS
+            if definition:
+                turn = min(turn, definition.schedule.next(now // 1000) * 1000)
+            heapq.heappush(self._turns, (turn, next(self._order), job))
+            self._due.add(job)
+
     def _start_due_checks(self) -> int:
         """Return the milliseconds after which another check can start at the latest."""
-        while self._due:
-            job = next(iter(self._due))
-            if self._closed.is_set and not (job.removal and job.removal.is_pending):
-                del self._due[job]
-                continue
-            if len(self._busy) >= _MAX_BUSY:
-                if (left := _MAX_STANDSTILL - self._progress.elapsed()) > 0:
-                    return int(1000 * left) + 1
-                self._busy.clear()
-            if not self._start_check(job):
-                if self._closed.is_set:  # close() must not wait for a thread
-                    self._due.clear()
-                break
-            del self._due[job]
+        while self._turns:
+            job, is_closed = self._turns[0][-1], self._closed.is_set
+            is_needed = not is_closed or (job.removal and job.removal.is_pending)
+            if is_needed and job not in self.checking:
+                if len(self._busy) >= _MAX_BUSY:
+                    if (left := _MAX_STANDSTILL - self._progress.elapsed()) > 0:
+                        return int(1000 * left) + 1
+                    self._busy.clear()
+                if not self._start_check(job) and not is_closed:  # close() waits for no thread
+                    break
+            heapq.heappop(self._turns)
+            self._due.discard(job)
         return _MAX_SLEEP_MS
 
     def _now(self) -> int:
@@ -149,7 +159,7 @@ class Timer:
         # A time from before the job's last check would look like a clock that was set back.
         now = self._now()
         if (wait_ms := job.ms_until_check(now)) <= 0:
-            self._due[job] = None
+            self._add_due(job)
         elif self._queued.get(job) != now + wait_ms:
             heapq.heappush(self._queue, (now + wait_ms, next(self._order), job))
             self._queued[job] = now + wait_ms

@@ -39,19 +39,12 @@ def requested(record: Record, now: int) -> Record | None:
     )
     if at > succeeded and (at > period or (last and at == period and last.number == 0)):
         return None
-    if last and last.result != "succeeded":
+    if last and last.result != "succeeded" and not record.forgotten:
         retry = replace(last, number=0)
         return replace(record, attempt=retry, requested_at=period, retry_at=0, max_attempts=0)
     # A time that is not later than the last run would count as finished.
     at = max(now, max(period, succeeded) + _SECOND)
     return replace(record, requested_at=at - at % _SECOND)
-
-
-def is_running_retry(record: Record) -> bool:
-    last, failure = record.attempt, record.last_failure
-    if not last or last.result != "running":
-        return False
-    return last.number > 1 or (failure is not None and failure.period == last.period)
 
 
 class Trigger:
@@ -100,11 +93,10 @@ class Trigger:
         if self._awaits_runner(first):
             return _UNATTENDED
         try:
-            follows = is_running_retry(first)
-            if not session.acquire_briefly(cancel, 0 if follows else min(left(), _MAX_WAIT)):
+            if not session.acquire_briefly(cancel, min(left(), _MAX_WAIT)):
                 if not session.rival:
                     raise UnavailableError("cannot take the lease; the agent may be in standby")
-                return None if follows else f'its lease is held by "{session.rival}"'
+                return f'its lease is held by "{session.rival}"'
             stored = self._read() or first
             if stored.attempt and stored.attempt.result == "running":
                 self._unattended.setdefault(stored.attempt.started_at, Stopwatch())

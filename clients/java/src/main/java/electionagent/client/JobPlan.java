@@ -65,7 +65,6 @@ final class JobPlan {
   volatile JobSchedule schedule;
   volatile int attempts;
   private volatile long overdueAfter; // 0 selects the default
-  private boolean hasNewDeadline; // since change()
   private long carried; // a time that was due at change(), until it is over
   private long returnedAt; // after a removal in this process, which may not be stored
   private final String host;
@@ -107,7 +106,6 @@ final class JobPlan {
       carried = addedAt < due && finished != due ? due : carried;
       addedAt = now;
     }
-    hasNewDeadline |= overdueAfter != this.overdueAfter;
     this.schedule = schedule;
     this.attempts = attempts;
     this.overdueAfter = overdueAfter;
@@ -225,6 +223,7 @@ final class JobPlan {
     if (succeeded) {
       record.success = new Success(period, now, host, candidate);
       record.dueAt = dueAt(own.startedAt(), record.attempt);
+      record.overdueAt = overdueAt(own.startedAt());
       record.nextAt = next(own.startedAt());
       record.requestedAt = record.requestedAt > period ? record.requestedAt : 0;
       record.pausedUntil = record.pausedUntil > own.startedAt() ? record.pausedUntil : 0;
@@ -310,18 +309,12 @@ final class JobPlan {
 
   /** Applies another overdueAfter to the next run, unless the job is behind. */
   private JobRecord withDeadline(JobRecord stored, long scheduled) {
-    // Releases before 1.3 take an early due time for a missed run, unless that run is finished.
-    boolean isSafe = overdueAfter != 0 && isFinished(stored, scheduled);
-    if (stored.forgotten || !(isSafe || hasNewDeadline)) {
-      return stored;
-    }
     boolean isBehind = stored.nextAt != next(scheduled) || hasOpenAttempt(stored);
-    long dueAt = dueAt(scheduled, stored.attempt);
-    if (isBehind || dueAt == stored.dueAt) {
+    if (isBehind || stored.forgotten || stored.overdueAt == overdueAt(scheduled)) {
       return stored;
     }
     JobRecord record = stored.copy();
-    record.dueAt = dueAt;
+    record.overdueAt = overdueAt(scheduled);
     return record;
   }
 
@@ -362,6 +355,7 @@ final class JobPlan {
     JobRecord record = stored.copy();
     record.schedule = schedule.text;
     record.dueAt = hasSchedule ? stored.dueAt : dueAt(scheduled, stored.attempt);
+    record.overdueAt = hasSchedule ? stored.overdueAt : overdueAt(scheduled);
     if (!hasSchedule && stored.attempt != null) {
       record.attempt = stored.attempt.withoutLocalTime(); // of another zone
     }
@@ -436,11 +430,7 @@ final class JobPlan {
     if (0 < record.nextAt && record.nextAt <= scheduled) {
       return true; // due_at includes the duration of the last run
     }
-    long following = next(scheduled);
-    if (record.nextAt == following && following < record.dueAt) {
-      return false; // its writer may have another deadline
-    }
-    return record.dueAt < Math.min(deadline(following), dueAt(scheduled, null));
+    return record.dueAt < deadline(next(scheduled));
   }
 
   /**
@@ -460,6 +450,7 @@ final class JobPlan {
     }
     JobRecord record = stored.copy();
     record.dueAt = dueAt;
+    record.overdueAt = overdueAt(scheduled);
     return record;
   }
 
@@ -504,10 +495,11 @@ final class JobPlan {
 
   /** Returns when the first run after the time is overdue. */
   private long dueAt(long time, Attempt last) {
-    if (overdueAfter != 0) {
-      return next(time) + overdueAfter;
-    }
     return deadline(next(time)) + (last == null ? 0 : last.durationMillis());
+  }
+
+  private long overdueAt(long time) {
+    return overdueAfter == 0 ? 0 : next(time) + overdueAfter;
   }
 
   /** Returns the time between two tries of something that has been due for this long. */

@@ -45,12 +45,14 @@ final class JobRecord implements Cloneable {
             record.cutErrors(0);
             record.history = "";
             record.nextAt = 0;
+            record.overdueAt = 0;
             record.clearRetry();
           },
           record -> record.shortenSuccess(false));
 
   String schedule = "";
   long dueAt; // the job is overdue after this time
+  long overdueAt; // for readers: replaces dueAt, from which 1.2 infers a missed run
   Success success;
   Attempt attempt;
   String runner = ""; // "service" or "command"
@@ -161,6 +163,7 @@ final class JobRecord implements Cloneable {
     var record = new JobRecord();
     record.schedule = job.string("schedule");
     record.dueAt = dueAt;
+    record.overdueAt = job.time("overdue_at");
     record.success = succeeded ? success : null;
     record.attempt = parseAttempt(job, "attempt");
     record.runner = job.string("runner");
@@ -252,6 +255,7 @@ final class JobRecord implements Cloneable {
     root.put("job", job);
     job.put("schedule", schedule);
     job.put("due_at", formatTime(dueAt));
+    job.put("overdue_at", overdueAt == 0 ? "" : formatTime(overdueAt));
     job.put("forgotten", forgotten ? true : "");
     job.put("runner", runner);
     job.put("next_at", nextAt == 0 ? "" : formatTime(nextAt));

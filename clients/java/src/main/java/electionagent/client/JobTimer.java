@@ -33,8 +33,13 @@ final class JobTimer {
   // lacks CPU time, and further checks would make that worse.
   private static final long MAX_SILENT_MILLIS = 1_000;
   private static final long MAX_BUSY_MILLIS = 5_000;
+  // After this time, a rare job no longer yields to frequent ones.
+  private static final long MAX_PATIENCE_MILLIS = 5 * 60_000;
 
-  private record Alarm(long time, JobRunner job) {}
+  private record Alarm(long time, JobRunner job) {
+    static final Comparator<Alarm> ORDER =
+        Comparator.comparingLong(Alarm::time).thenComparing(alarm -> alarm.job.name);
+  }
 
   private final Config config;
   private final JobRunner.Shared shared;
@@ -46,10 +51,10 @@ final class JobTimer {
   private final SequencedSet<JobRunner> woken = new LinkedHashSet<>(); // guarded by itself
 
   // Only the timer's thread uses these.
-  private final TreeSet<Alarm> alarms =
-      new TreeSet<>(Comparator.comparingLong(Alarm::time).thenComparing(alarm -> alarm.job.name));
+  private final TreeSet<Alarm> alarms = new TreeSet<>(Alarm.ORDER);
   private final Map<JobRunner, Alarm> alarmOf = new HashMap<>();
-  private final SequencedSet<JobRunner> due = new LinkedHashSet<>();
+  private final Set<JobRunner> due = new HashSet<>();
+  private final TreeSet<Alarm> turns = new TreeSet<>(Alarm.ORDER); // of the due jobs
   private final Set<JobRunner> checking = new HashSet<>();
   private final SequencedMap<JobRunner, Stopwatch> busy = new LinkedHashMap<>(); // for the limit
   private boolean mustVisitAll = true;
@@ -180,6 +185,7 @@ final class JobTimer {
     long now = now(); // a time before the job's last check looks like a clock that was set back
     long time = job.nextCheck(now);
     if (time <= now) {
+      turns.add(new Alarm(turnOf(job, now), job));
       due.add(job);
     } else {
       alarmOf.put(job, new Alarm(time, job));
@@ -187,9 +193,16 @@ final class JobTimer {
     }
   }
 
+  /** The job with the nearest next time goes first, because that time would replace its run. */
+  private static long turnOf(JobRunner job, long now) {
+    JobDefinition definition = job.changes.latest();
+    long next = definition == null ? Long.MAX_VALUE : definition.schedule().next(now / 1000) * 1000;
+    return Math.min(next, now + MAX_PATIENCE_MILLIS);
+  }
+
   /** Returns the milliseconds after which another check can start at the latest. */
   private long startDueChecks() {
-    while (!due.isEmpty() && !isClosed()) {
+    while (!turns.isEmpty() && !isClosed()) {
       if (busy.size() >= MAX_BUSY) {
         long age = busy.firstEntry().getValue().elapsedMillis();
         Stopwatch silence = shared.lastRead().get();
@@ -200,11 +213,13 @@ final class JobTimer {
         }
         busy.pollFirstEntry();
       }
-      busy.putLast(due.getFirst(), config.clocks.start());
-      if (!startCheck(due.getFirst())) {
+      JobRunner job = turns.first().job;
+      busy.putLast(job, config.clocks.start());
+      if (!job.isChecking() && !startCheck(job)) {
         break;
       }
-      due.removeFirst();
+      turns.removeFirst();
+      due.remove(job);
     }
     return MAX_SLEEP_MILLIS;
   }

@@ -58,7 +58,7 @@ final class JobTrigger {
       return Optional.empty();
     }
     JobRecord record = stored.copy();
-    if (last != null && !last.result().equals("succeeded")) {
+    if (last != null && !last.result().equals("succeeded") && !stored.forgotten) {
       record.attempt = last.withoutNumber();
       record.requestedAt = period;
       record.clearRetry();
@@ -106,8 +106,7 @@ final class JobTrigger {
     } else if (awaitsRunner(first)) {
       return Optional.of(UNATTENDED);
     }
-    boolean follows = isRunningRetry(first);
-    long waitMillis = follows ? 0 : Math.min(millisLeft.getAsLong(), MAX_WAIT_MILLIS);
+    long waitMillis = Math.min(millisLeft.getAsLong(), MAX_WAIT_MILLIS);
     session.followCheckpoint();
     Lease lease = session.campaignOnce(waitMillis).orElse(null);
     if (lease != null) {
@@ -119,9 +118,7 @@ final class JobTrigger {
     } else if (session.rival.isEmpty()) {
       throw new UnavailableException("cannot take the lease; the agent may be in standby");
     }
-    return follows
-        ? Optional.empty()
-        : Optional.of("its lease is held by " + Json.quote(session.rival));
+    return Optional.of("its lease is held by " + Json.quote(session.rival));
   }
 
   private Optional<String> store(Lease lease, JobRecord first, LongSupplier millisLeft)
@@ -161,15 +158,6 @@ final class JobTrigger {
 
   private static boolean isRunning(JobRecord record) {
     return record.attempt != null && record.attempt.result().equals("running");
-  }
-
-  private static boolean isRunningRetry(JobRecord record) {
-    if (!isRunning(record)) {
-      return false;
-    }
-    Attempt last = record.attempt;
-    Attempt failure = record.lastFailure;
-    return last.number() > 1 || (failure != null && failure.period() == last.period());
   }
 
   private static IllegalStateException refusal(String name, String reason) {
