@@ -118,7 +118,7 @@ class Timer:
         return min(self._queue[0][0] - self._now(), sleep_ms) if self._queue else sleep_ms
 
     def _add_due(self, job: Job) -> None:
-        """The job with the nearest next time goes first, because that time would replace its run."""
+        """The nearest next time goes first, because that time would replace the run."""
         if job not in self._due:
             now, definition = now_ms(), job.definition
             turn = now + _MAX_PATIENCE_MS
