@@ -121,13 +121,13 @@ def test_a_job_changes_the_jobs_on_local(start):
 def test_a_frequent_job_does_not_wait_behind_rare_ones(bare_rig, start):
     proxy, replica, has_arrived = bare_rig.proxy, start("a", bare_rig.proxy.url), threading.Event()
     proxy.default = lambda exchange: (job_of(exchange) == "tick" and has_arrived.set(), has_arrived.wait(240), forward(exchange))
-    for number in range(600):
+    for number in range(2000):
         replica.send(f"add rare-{number} return 0 0 @every 8760h")
     replica.send("add tick return 0 0 @every 1s")
     replica.supervise()
     wait_for(has_arrived.is_set, "the check")
     jobs = [job_of(request) for request in proxy.sent("GET")]
-    assert len(set(jobs[:jobs.index("tick")])) < 300
+    assert len(set(jobs[:jobs.index("tick")])) < 1200
 
 
 # --- remove ---

@@ -7,7 +7,7 @@ import (
 
 const (
 	maxTimerSleep = 10 * second     // the wall clock can be set at any time
-	maxBusyChecks = 128             // thousands would each open a connection, overload the agent and time out
+	maxBusyChecks = 512             // thousands would each open a connection, overload the agent and time out
 	maxBusyTime   = time.Second     // so that a slow or silent store does not keep the other jobs waiting
 	maxPatience   = 5 * 60 * second // after that, a rare job no longer yields to frequent ones
 )

@@ -6,7 +6,7 @@ import { onAbort, sleep, startStopwatch, type Stopwatch } from './timing.js'
 const MIN_RECHECK_INTERVAL_MS = 60_000
 const MAX_SLEEP_MS = 10_000 // the wall clock can be set at any time
 // Thousands of simultaneous checks would each open a connection, and time out together.
-const MAX_BUSY = 128
+const MAX_BUSY = 512
 const MAX_STANDSTILL_MS = 1000 // so that checks that hang do not keep the other jobs waiting
 const MAX_PATIENCE_MS = 5 * 60_000 // after that, a rare job no longer yields to frequent ones
 

@@ -129,7 +129,7 @@ test('the timer limits its checks, and visits only the jobs that have changed', 
   Object.defineProperty(performance, 'now', { value: () => clock, configurable: true })
   t.after(() => delete performance.now)
   const [closed, ends, visited] = [new AbortController(), new Map(), new Set()]
-  const all = Array.from({ length: 300 }, (_, name) => ({
+  const all = Array.from({ length: 1200 }, (_, name) => ({
     msUntilCheck: () => (visited.add(name), ends.has(name) ? 60_000 : 0),
     check: () => new Promise((resolve) => ends.set(name, resolve)),
   }))
@@ -137,15 +137,15 @@ test('the timer limits its checks, and visits only the jobs that have changed', 
   all.forEach((job) => timer.wake(job))
   const finished = timer.run()
   t.after(() => (closed.abort(), ends.forEach((end) => end()), finished))
-  assert.equal(ends.size, 128)
+  assert.equal(ends.size, 512)
   visited.clear()
   timer.stopCounting(all[0])
   ends.get(1)()
-  await waitFor(() => ends.size === 130)
+  await waitFor(() => ends.size === 514)
   assert.deepEqual([...visited], [1])
   clock += 1000
   timer.wake(all[1])
-  await waitFor(() => ends.size === 258)
+  await waitFor(() => ends.size === 1026)
 })
 
 test('a time queue stays in order', () => {

@@ -28,7 +28,7 @@ final class JobTimer {
   private static final long MAX_SLEEP_MILLIS = 10_000; // the wall clock can be set at any time
   private static final long SLOW_CLOSE_MILLIS = 5_000;
   // Thousands of simultaneous checks would time out, because one thread handles their responses.
-  private static final int MAX_BUSY = 48;
+  private static final int MAX_BUSY = 512;
   // A silent store must not keep the other jobs waiting. While it responds, a slow check probably
   // lacks CPU time, and further checks would make that worse.
   private static final long MAX_SILENT_MILLIS = 1_000;
@@ -185,8 +185,7 @@ final class JobTimer {
     long now = now(); // a time before the job's last check looks like a clock that was set back
     long time = job.nextCheck(now);
     if (time <= now) {
-      turns.add(new Alarm(turnOf(job, now), job));
-      due.add(job);
+      addDue(job, now);
     } else {
       alarmOf.put(job, new Alarm(time, job));
       alarms.add(alarmOf.get(job));
@@ -194,15 +193,22 @@ final class JobTimer {
   }
 
   /** The job with the nearest next time goes first, because that time would replace its run. */
-  private static long turnOf(JobRunner job, long now) {
+  private void addDue(JobRunner job, long now) {
     JobDefinition definition = job.changes.latest();
     long next = definition == null ? Long.MAX_VALUE : definition.schedule().next(now / 1000) * 1000;
-    return Math.min(next, now + MAX_PATIENCE_MILLIS);
+    turns.add(new Alarm(Math.min(next, now + MAX_PATIENCE_MILLIS), job));
+    due.add(job);
   }
 
   /** Returns the milliseconds after which another check can start at the latest. */
   private long startDueChecks() {
-    while (!turns.isEmpty() && !isClosed()) {
+    while (!turns.isEmpty()) {
+      JobRunner job = turns.first().job;
+      JobRemoval removal = job.changes.removal();
+      if (job.isChecking() || isClosed() && (removal == null || !removal.isPending())) {
+        due.remove(turns.removeFirst().job);
+        continue;
+      }
       if (busy.size() >= MAX_BUSY) {
         long age = busy.firstEntry().getValue().elapsedMillis();
         Stopwatch silence = shared.lastRead().get();
@@ -213,13 +219,11 @@ final class JobTimer {
         }
         busy.pollFirstEntry();
       }
-      JobRunner job = turns.first().job;
       busy.putLast(job, config.clocks.start());
-      if (!job.isChecking() && !startCheck(job)) {
+      if (!startCheck(job) && !isClosed()) { // close waits for no thread
         break;
       }
-      turns.removeFirst();
-      due.remove(job);
+      due.remove(turns.removeFirst().job);
     }
     return MAX_SLEEP_MILLIS;
   }
@@ -250,14 +254,15 @@ final class JobTimer {
   private boolean awaitChecks(BooleanSupplier timedOut) {
     while (true) {
       for (JobRunner job : takeWoken()) {
-        if (!job.isChecking()) {
+        if (!job.isBusy()) {
+          busy.remove(job);
+        }
+        if (!job.isChecking() && !due.contains(job)) {
           checking.remove(job);
-          JobRemoval removal = job.changes.removal();
-          if (removal != null && removal.isPending()) {
-            startCheck(job);
-          }
+          addDue(job, now());
         }
       }
+      startDueChecks();
       if (checking.isEmpty() || timedOut.getAsBoolean()) {
         return checking.isEmpty();
       }
