@@ -17,7 +17,7 @@ from ._timing import Flag, Stopwatch
 _MIN_RECHECK_INTERVAL = 60.0
 _MAX_SLEEP_MS = 10_000  # the wall clock can be set at any time
 # Thousands of simultaneous checks would time out, because they compete for the interpreter.
-_MAX_BUSY = 512
+_MAX_BUSY = 256
 _MAX_STANDSTILL = 1.0  # so that checks that hang do not keep the other jobs waiting
 _MAX_PATIENCE_MS = 5 * 60_000  # after that, a rare job no longer yields to frequent ones
 
