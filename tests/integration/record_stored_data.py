@@ -25,14 +25,14 @@ NOON = datetime.datetime(2026, 6, 1, 12, tzinfo=datetime.timezone.utc).timestamp
 JOB_FIELDS = ("election state schedule due_at last_success last_attempt last_failure history runner next_at requested_at paused_until "
               "retry_at").split()
 SERVICE = """
-import sys
+import json, sys
 from election_agent import Jobs
 def run(lease, scheduled_at):
     if result == "failed":
         raise ValueError
-endpoint, name, schedule, result = sys.argv[1:]
+endpoint, name, schedule, result, options = sys.argv[1:]
 jobs = Jobs(endpoints=endpoint)
-jobs.add(name, schedule, run)
+jobs.add(name, schedule, run, **json.loads(options))
 jobs.supervise()
 sys.stdin.read()
 jobs.close()
@@ -122,6 +122,12 @@ class Recorder:
         self.run_service("invoices", schedule, "succeeded")
         assert '"local_time":"2026-06-01T14:00:00.000Z"' in self.responses["/elections/default/invoices/checkpoint"]["value"]
 
+    def job_with_deadline(self):
+        missed = {"job": {"schedule": "0 2 * * *", "due_at": "2026-06-01T14:00:00Z", "runner": "service"}}
+        self.electctl("checkpoints", "set", "statements", json.dumps(missed))
+        self.run_service("statements", "0 2 * * *", "succeeded", overdue_after=3600)
+        assert '"overdue_at":"2026-06-02T03:00:00.000Z"' in self.responses["/elections/default/statements/checkpoint"]["value"]
+
     def failed_job(self):
         self.electctl("run", AT_NOON, "export", "--", "false", status=1)
         self.expect_job("export")
@@ -131,10 +137,10 @@ class Recorder:
         self.electctl("jobs", "pause", "import", "--for=30d")
         self.expect_job("import")
 
-    def run_service(self, job, schedule, result):
+    def run_service(self, job, schedule, result, **options):
         source = next(parent for parent in released("electctl").parents if (parent / "meson.build").exists()) / "clients/python/src"
-        with subprocess.Popen([sys.executable, "-B", "-c", SERVICE, self.agent.url, job, schedule, result], env={**self.env, "PYTHONPATH": source},
-                              stdin=subprocess.PIPE) as service:
+        with subprocess.Popen([sys.executable, "-B", "-c", SERVICE, self.agent.url, job, schedule, result, json.dumps(options)],
+                              env={**self.env, "PYTHONPATH": source}, stdin=subprocess.PIPE) as service:
             wait_for(lambda: f'"{result}"' in self.agent.json("GET", f"/elections/default/{job}/checkpoint")[1].get("value", ""), "the result")
             service.communicate(timeout=60)
         self.expect_job(job)
@@ -200,8 +206,8 @@ class Recorder:
 
 
 FEATURES = ("lease renewal options operator_options kept_options metadata checkpoint deleted_checkpoint ordered_checkpoint "
-            "periodic_job scheduled_job zoned_job failed_job paused_job library_job requested_job shard_group handover step_down "
-            "disputed_lease paused_lease store_id standby").split()
+            "periodic_job scheduled_job zoned_job job_with_deadline failed_job paused_job library_job requested_job shard_group "
+            "handover step_down disputed_lease paused_lease store_id standby").split()
 
 
 @pytest.fixture(autouse=True)
