@@ -62,11 +62,12 @@ def test_the_jobs_follow_the_table(bare_rig, python):
                                 INSERT INTO schedules VALUES ('typo', '0 25 * * *', 'UTC', true), ('Müller & Co', '0 2 * * *', 'UTC', true)""", user="app")
         replicas = [python("-c", SERVICE, DATABASE_URL=database.url(), ELECTION_ENDPOINTS=agent.url) for _ in range(2)]
         wait_for(lambda: schedules() == {"report-Müller & Co": "CRON_TZ=UTC 0 2 * * *"}, "the registration")
+        wait_for(lambda: all("tenant typo: invalid schedule" in replica.output for replica in replicas), "the reports of the invalid row")
         database.sql("UPDATE schedules SET cron = '@every 1s', zone = NULL")
         wait_for(lambda: all(f"report for {tenant}" in replicas[0].output + replicas[1].output for tenant in ("typo", "Müller")), "the runs")
         database.sql("UPDATE schedules SET enabled = false")
         wait_for(lambda: not schedules(), "the retirements")
-        assert all(replica.running() and "tenant typo: invalid schedule" in replica.output for replica in replicas)
+        assert all(replica.running() for replica in replicas)
 
 
 def test_the_lock_tells_a_conflict_from_an_outage(bare_rig, python):
