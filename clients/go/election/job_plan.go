@@ -269,7 +269,8 @@ func (p *plan) withCarriedRun(r record, now millis) record {
 
 // withDeadline applies another overdueAfter to the next run, unless the job is behind.
 func (p *plan) withDeadline(r record, scheduled millis) record {
-	if isBehind := r.nextAt != p.next(scheduled) || r.attempt.isUnsuccessful(); !isBehind && !r.forgotten {
+	isBehind := r.nextAt != p.next(scheduled) || r.attempt.isUnsuccessful()
+	if !isBehind && !r.forgotten && !p.isOwed(r, scheduled) {
 		r.overdueAt = p.overdueAt(scheduled)
 	}
 	return r

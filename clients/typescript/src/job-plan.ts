@@ -270,7 +270,7 @@ export class Plan {
   #withDeadline(record: JobRecord, scheduled: number): JobRecord {
     const last = record.attempt
     const isBehind = record.nextAt !== this.next(scheduled) || (last && last.result !== 'succeeded')
-    if (isBehind || record.forgotten) return record
+    if (isBehind || record.forgotten || this.#isOwed(record, scheduled)) return record
     const overdueAt = this.#overdueAt(scheduled)
     return overdueAt === record.overdueAt ? record : { ...record, overdueAt }
   }

@@ -309,7 +309,8 @@ final class JobPlan {
 
   /** Applies another overdueAfter to the next run, unless the job is behind. */
   private JobRecord withDeadline(JobRecord stored, long scheduled) {
-    boolean isBehind = stored.nextAt != next(scheduled) || hasOpenAttempt(stored);
+    boolean isBehind =
+        stored.nextAt != next(scheduled) || hasOpenAttempt(stored) || isOwed(stored, scheduled);
     if (isBehind || stored.forgotten || stored.overdueAt == overdueAt(scheduled)) {
       return stored;
     }
