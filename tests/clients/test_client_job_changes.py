@@ -67,7 +67,8 @@ def test_put_of_only_a_function_sends_no_request(bare_rig, start):
     replica.put("report", slot.schedule, "fail").put("report", slot.schedule)
     ticks(replica)
     assert {job_of(request) for request in proxy.requests[before:]} == {"tick"}
-    assert Electctl(agent).run("jobs", "run", "report")[0] == 0 and runs(replica, "action") == [("return",)]
+    assert Electctl(agent).run("jobs", "run", "report")[0] == 0 and completions([replica])
+    assert runs(replica, "action") == [("return",)]
 
 
 @with_asyncio
@@ -104,7 +105,7 @@ def test_put_keeps_a_run_that_is_due(bare_rig, start, obstacle):
     proxy.default = forward
     replica.send("open")
     has_result(agent, "succeeded", 0, 1)
-    assert runs(replica, "action", "at") == [("return", slot.at)] and stored(agent)["schedule"] == "@every 8761h"
+    assert completions([replica]) == [slot.at] and runs(replica, "action") == [("return",)] and stored(agent)["schedule"] == "@every 8761h"
 
 
 @with_asyncio
@@ -114,20 +115,6 @@ def test_a_job_changes_the_jobs_on_local(start):
     replica.wait_for(lambda: len(replica.times("completed", "successor")) >= 2, "two runs of the successor")
     assert len(replica.times("completed")) == 1 and list(replica.ask("status")["jobs"]) == ["successor"]
     assert replica.trigger()["error"] == "config"
-
-
-@thorough
-@every_language
-def test_a_frequent_job_does_not_wait_behind_rare_ones(bare_rig, start):
-    proxy, replica, has_arrived = bare_rig.proxy, start("a", bare_rig.proxy.url), threading.Event()
-    proxy.default = lambda exchange: (job_of(exchange) == "tick" and has_arrived.set(), has_arrived.wait(240), forward(exchange))
-    for number in range(2000):
-        replica.send(f"add rare-{number} return 0 0 @every 8760h")
-    replica.send("add tick return 0 0 @every 1s")
-    replica.supervise()
-    wait_for(has_arrived.is_set, "the check")
-    jobs = [job_of(request) for request in proxy.sent("GET")]
-    assert len(set(jobs[:jobs.index("tick")])) < 1200
 
 
 # --- remove ---

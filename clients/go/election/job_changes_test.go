@@ -273,3 +273,16 @@ func TestTriggerReportsASilentAgentAsAnOutage(t *testing.T) {
 		t.Errorf("Trigger() = %v, want ErrUnavailable", err)
 	}
 }
+
+func TestTheJobWithTheNearestNextTimeIsCheckedFirst(t *testing.T) {
+	j := newChangingJobs(t, localEndpoint)
+	for _, schedule := range []string{"@every 8760h", "@every 1m", "@every 1s"} {
+		succeed(t, j.Add(schedule, schedule, doNothing, JobOptions{}))
+	}
+	j.timer.advance(second, second)
+	for _, want := range []string{"@every 1s", "@every 1m", "@every 8760h"} {
+		if got := j.timer.pop().name; got != want {
+			t.Errorf("checked %q, want %q", got, want)
+		}
+	}
+}

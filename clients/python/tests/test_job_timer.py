@@ -97,3 +97,9 @@ def test_a_check_counts_toward_the_limit_until_it_waits_or_is_slow(
     assert timer._pass() == 1001 and len(timer.checking) == _job_timer._MAX_BUSY + 1
     age = 1.0
     assert timer._pass() == 10_000 and len(timer.checking) == _job_timer._MAX_BUSY + 2
+
+
+def test_the_job_with_the_nearest_next_time_is_checked_first(bench: Bench) -> None:
+    for name, schedule in ("hourly", "@hourly"), ("minutely", "@every 1m"), ("often", "@every 1s"):
+        bench.jobs.add(name, schedule, print)
+    assert bench.run_pass() == ["often", "minutely", "first", "second", "hourly"]

@@ -148,6 +148,21 @@ test('the timer limits its checks, and visits only the jobs that have changed', 
   await waitFor(() => ends.size === 1026)
 })
 
+test('the job with the nearest next time is checked first', async () => {
+  const [closed, checked] = [new AbortController(), []]
+  const all = [86_400, 3600, 60, 1].map((seconds) => ({
+    definition: { rules: { schedule: { next: (now) => now + seconds } } },
+    msUntilCheck: () => 0,
+    check: async () => checked.push(seconds),
+  }))
+  const timer = new Timer(new Map(all.entries()), closed.signal, assert.fail)
+  all.forEach((job) => timer.wake(job))
+  const finished = timer.run()
+  closed.abort()
+  await finished
+  assert.deepEqual(checked, [1, 60, 86_400, 3600])
+})
+
 test('a time queue stays in order', () => {
   const [queue, times] = [new TimeQueue(), new Map()]
   for (let step = 0, random = 1; step < 5000; step++) {

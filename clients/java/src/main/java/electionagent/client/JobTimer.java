@@ -192,12 +192,19 @@ final class JobTimer {
     }
   }
 
-  /** The job with the nearest next time goes first, because that time would replace its run. */
   private void addDue(JobRunner job, long now) {
     JobDefinition definition = job.changes.latest();
-    long next = definition == null ? Long.MAX_VALUE : definition.schedule().next(now / 1000) * 1000;
-    turns.add(new Alarm(Math.min(next, now + MAX_PATIENCE_MILLIS), job));
+    turns.add(new Alarm(turnOf(definition == null ? null : definition.schedule(), now), job));
     due.add(job);
+  }
+
+  /**
+   * The job with the nearest next time goes first, because that time would replace its run. The
+   * schedule of a removed job is null.
+   */
+  static long turnOf(JobSchedule schedule, long now) {
+    long next = schedule == null ? Long.MAX_VALUE : schedule.next(now / 1000) * 1000;
+    return Math.min(next, now + MAX_PATIENCE_MILLIS);
   }
 
   /** Returns the milliseconds after which another check can start at the latest. */
