@@ -96,7 +96,7 @@ final class TryTest {
   @Test
   void watchdogFailsTheCallEvenIfTheWorkReturns() {
     var error = assertThrows(LeaseLostException.class, () -> election.tryRun(lease -> {
-      try (var watchdog = lease.watchdog(Duration.ofMillis(1))) {
+      try (var _ = lease.watchdog(Duration.ofMillis(1))) {
         assertThrows(InterruptedException.class, TryTest::block);
       }
     }));
