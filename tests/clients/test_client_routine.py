@@ -1,7 +1,10 @@
 """The libraries let an agent batch their periodic renewals. clients/testdata/routine.json has the conditions."""
 from typing import Any
 
+from fault_proxy import hang
 from harness.agent import wait_for
+
+TERM = 30000
 
 
 def test_periodic_renewals_are_marked_as_routine_but_not_the_first(rig: Any) -> None:
@@ -14,3 +17,27 @@ def test_periodic_renewals_are_marked_as_routine_but_not_the_first(rig: Any) -> 
 
     wait_for(is_marked, "a routine renewal")
     assert "routine" not in rig.proxy.sent("PATCH")[0].body
+
+
+def test_only_the_first_attempt_of_a_periodic_renewal_has_a_batch_wait(rig: Any) -> None:
+    leader = rig.leader(term=TERM)
+    attempts = []
+
+    def is_copied() -> bool:
+        rig.renews(leader)  # a quick response, after which the next renewal may wait
+        first = len(rig.proxy.sent("PATCH"))
+        rig.proxy.faults["PATCH"] = [hang]
+        rig.renews(leader)
+        attempts[:] = rig.proxy.sent("PATCH")[first:]
+        return attempts[0].body.get("batch_wait") == 250
+
+    wait_for(is_copied, "a renewal with batch_wait")
+    assert "batch_wait" not in attempts[1].body
+    assert not any("batch_wait" in request.body for request in rig.proxy.sent("PATCH")[:2])
+
+
+def test_a_repeated_long_poll_has_a_batch_wait(rig: Any) -> None:
+    rig.rival_wins()
+    rig.candidate(term=5000)
+    wait_for(lambda: any(request.body.get("batch_wait") == 50 for request in rig.proxy.sent("POST")), "a campaign with batch_wait")
+    assert not any("batch_wait" in request.body for request in rig.proxy.sent("POST") if request.body["waited"] < 1000)

@@ -282,6 +282,11 @@ void group_wait(struct group *group, struct group_waiter *waiter)
     request_round(group, loop_now(group->worker->loop));
 }
 
+void group_watch(struct group *group, struct group_waiter *waiter)
+{
+    list_insert(&group->waiting, &waiter->link);
+}
+
 void group_stop_waiting(struct group_waiter *waiter)
 {
     list_remove(&waiter->link);

@@ -49,6 +49,8 @@ void group_close(struct group *group);
  * returns.
  */
 void group_wait(struct group *group, struct group_waiter *waiter);
+/* Like group_wait(), but requests no round. The first result can be of a round that has already begun. */
+void group_watch(struct group *group, struct group_waiter *waiter);
 void group_stop_waiting(struct group_waiter *waiter);
 
 /*

@@ -34,8 +34,11 @@ bool routine_wait_for_tick(struct election_call *state)
     struct api_call *call = state->call;
     struct api_worker *worker = call->worker;
     struct mono now = loop_now(worker->loop);
-    struct mono tick =
-        ticks_round_up(&worker->api->ticks, call->arrived, state->request.term_ms, call->deadline, now);
+    const struct periodic_call renewal = {.due = call->arrived,
+                                          .deadline = call->deadline,
+                                          .term_ms = state->request.term_ms,
+                                          .batch_wait_ms = state->batch_wait_ms};
+    struct mono tick = ticks_gather(&worker->api->ticks, renewal, now);
     if (!mono_before(now, tick) || worker->n_urgent_calls > URGENT_CALLS_MAX) {
         return false;
     }

@@ -15,6 +15,8 @@ class UnavailableError(ElectionError):
 
     _of_store = False  # an agent responded that it cannot use its store
     _of_overload = False  # an overloaded agent rejected the request without executing it
+    _is_rate_limit = False  # status 429
+    _may_be_rate_limit = False  # also a proxy's 503, with which nginx reports its limits
 
 
 def is_overload(error: BaseException) -> bool:

@@ -34,9 +34,12 @@ class FailureLog:
         self._log = log
         self._logged: dict[str, Stopwatch] = {}
 
-    def failed(self, error: Exception) -> None:
+    def failed(self, error: Exception, *, quietly: bool = False) -> None:
         self.count += 1
-        self.log(error)
+        if quietly:
+            self._log.write(logging.DEBUG, "rate limit reached; retrying", error=str(error))
+        else:
+            self.log(error)
 
     def log(self, error: Exception) -> None:
         """Report a failure without counting it."""

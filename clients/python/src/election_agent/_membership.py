@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import logging
+import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
+from ._cadence import Cadence
 from ._client import MAX_RENEWAL_BACKOFF, Reply
 from ._config import Config, path_segment
 from ._connections import Pool
 from ._errors import AuthError, ConfigError, ElectionError, NotLeaderError
 from ._log import FailureLog, Log
 from ._session import Health, Session
-from ._timing import Flag
+from ._timing import Flag, Stopwatch
 
 _MAX_WAIT_MS = 20_000  # below the idle timeout of common proxies
 _MIN_MARGIN, _MAX_MARGIN = 2.0, 5.0
@@ -45,6 +47,9 @@ class Membership(Session):
         self._pool = pool
         self._last: Reply | None = None
         self._mismatches = FailureLog(self._config.log)
+        self._cadence = Cadence(self._config)
+        self._is_steady = False  # the last call has ended without a change
+        self._responded = Stopwatch()
 
     def config_for(self, election: str) -> Config:
         """Return options with the member's name, and the endpoint that works in first place."""
@@ -72,7 +77,8 @@ class Membership(Session):
                 elif code == "NOT_FOUND" and self._last:  # the next call takes a new slot
                     self._last = None
                 else:
-                    delay = self.failed(error)
+                    is_in_time = self._responded.elapsed() < self._config.term / 6
+                    delay = self.failed(error, quietly=self._cadence.failed(error) and is_in_time)
                     if isinstance(error, (AuthError, ConfigError)) and not retry_rejections:
                         rejection = error
                     if rejection and self._no_agent_accepts():
@@ -83,15 +89,26 @@ class Membership(Session):
                 yield self._last.assigned
 
     def leave(self, stop: Flag, meanwhile: Callable[[], object]) -> None:
+        self._cadence.close()
         if last := self._last:
             config = replace(self.config_for(last.slot), exact_name=True)
             Session(config, self._pool, self._health).resign(last.token, stop, meanwhile)
 
     def _assign(self, stop: Flag) -> Reply:
         config, wait_ms, margin = self._config, 0, _MAX_MARGIN
+        batch_wait = self._cadence.batch_wait_ms  # the previous call's wait has allowed for it
         body = {"member": self._name, "shards": self._group.count, "term": config.term_ms}
         if last := self._last:
             body.update(slot=last.slot, token=last.token, version=last.version)
             wait_ms = min(config.term_ms // 3, _MAX_WAIT_MS)
+            self._cadence.plan(0)
+            if self._cadence.batch_wait_ms:  # the next call renews the slot when this one has ended
+                wait_ms = min(wait_ms, math.ceil(self._cadence.interval * 1000))
             margin = min(max(config.term / 6, _MIN_MARGIN), _MAX_MARGIN)
-        return self._client.call("POST", {**body, "wait": wait_ms}, wait_ms / 1000 + margin, stop)
+        if batch_wait and self._is_steady and self._is_healthy():
+            body["batch_wait"] = batch_wait
+        self._is_steady = False
+        reply = self._client.call("POST", {**body, "wait": wait_ms}, wait_ms / 1000 + margin, stop)
+        self._is_steady = last is not None and reply.version == last.version
+        self._responded = Stopwatch()
+        return reply

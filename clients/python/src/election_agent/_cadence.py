@@ -1,0 +1,101 @@
+"""Lets the leases of a process renew together (clients/DESIGN.md, "Renewal groups")."""
+
+from __future__ import annotations
+
+import os
+import random
+import threading
+from collections.abc import Hashable
+
+from ._config import Config
+from ._errors import ElectionError, UnavailableError
+from ._pacing import GROUP_SIZE, GROUPS, batch_wait_ms, group_interval, own_interval
+from ._timing import Stopwatch
+
+
+class _Groups:
+    """The renewal groups of the leases that have the same endpoints and term."""
+
+    def __init__(self, term: float) -> None:
+        self.began = Stopwatch()
+        self.phase = random.uniform(0, term)
+        self.leases = 0  # including those without a group
+        self.sizes = [0] * GROUPS
+        self.dissolved: Stopwatch | None = None
+
+
+class Cadence:
+    """When one lease is renewed next. Used by one thread."""
+
+    def __init__(self, config: Config) -> None:
+        self._config = config
+        self._jitter = random.random()
+        self._key = (frozenset(config.endpoints), config.term)
+        self._groups: _Groups | None = None
+        self._group: int | None = None
+        self.batch_wait_ms = 0  # of the next renewal
+        self.interval = own_interval(config.term, self._jitter, 0)  # from the last renewal
+
+    def plan(self, age: float) -> None:
+        """Plan the next renewal after a successful one, which was sent `age` seconds ago."""
+        term = self._config.term
+        if self._config.local or not batch_wait_ms(term):
+            return
+        with _lock:
+            groups = self._groups or self._join()
+            if groups.dissolved or groups.leases > GROUPS * GROUP_SIZE:
+                self.interval = own_interval(term, self._jitter, 0)
+                if self.batch_wait_ms:  # one early renewal ends the group's bursts
+                    self.interval *= random.random()
+                self.batch_wait_ms = 0
+                return
+            self.batch_wait_ms = batch_wait_ms(term)
+            if groups.leases == 1:
+                self.interval = own_interval(term, self._jitter, self.batch_wait_ms)
+                return
+            if self._group is None:
+                self._group = next(i for i, size in enumerate(groups.sizes) if size < GROUP_SIZE)
+                groups.sizes[self._group] += 1
+            sent = groups.began.elapsed() + groups.phase - age
+            self.interval = group_interval(term, self._group, sent)
+
+    def failed(self, error: ElectionError) -> bool:
+        """Dissolve the groups after a rate limit. Return whether their bursts explain the error."""
+        groups = self._groups
+        if not groups or not isinstance(error, UnavailableError) or not error._may_be_rate_limit:
+            return False
+        with _lock:
+            if groups.leases > 1 and not groups.dissolved:
+                groups.dissolved = Stopwatch()
+            is_recent = groups.dissolved and groups.dissolved.elapsed() < self._config.term
+        return error._is_rate_limit and bool(is_recent)
+
+    def close(self) -> None:
+        if groups := self._groups:
+            with _lock:
+                self._groups = None
+                groups.leases -= 1
+                if self._group is not None:
+                    groups.sizes[self._group] -= 1
+                if not groups.leases and _all.get(self._key) is groups:
+                    del _all[self._key]
+
+    def _join(self) -> _Groups:
+        groups = self._groups = _all.get(self._key) or _Groups(self._config.term)
+        groups.leases += 1
+        _all[self._key] = groups
+        return groups
+
+
+_lock = threading.RLock()
+_all: dict[Hashable, _Groups] = {}
+
+
+def _after_fork() -> None:
+    global _lock
+    _lock = threading.RLock()
+    _all.clear()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)
