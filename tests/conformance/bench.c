@@ -365,6 +365,7 @@ static void take_answer(struct election_request *request)
         .elected = request->elected,
         .renewed = request->renewed,
         .is_overtaken = request->is_overtaken,
+        .is_cached = request->is_cached,
         .blocked = request->blocked,
         .blocked_until = request->blocked_until,
         .lease = request->lease,

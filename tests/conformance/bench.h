@@ -70,6 +70,7 @@ struct answer {
     bool elected;
     bool renewed;
     bool is_overtaken;
+    bool is_cached;
     enum election_block blocked;
     struct mono blocked_until;
     struct election_lease lease;
@@ -179,6 +180,7 @@ struct suite suite_extend(void);
 struct suite suite_resign(void);
 struct suite suite_handover(void);
 struct suite suite_reads(void);
+struct suite suite_waits(void);
 struct suite suite_events(void);
 struct suite suite_limits(void);
 struct suite suite_workers(void);

@@ -74,7 +74,7 @@ int main(int argc, char **argv)
         {"campaign", suite_campaign},       {"extend", suite_extend}, {"resign", suite_resign},
         {"handover", suite_handover},       {"reads", suite_reads},   {"events", suite_events},
         {"limits", suite_limits},           {"lanes", suite_workers}, {"options", suite_options},
-        {"attachments", suite_attachments},
+        {"attachments", suite_attachments}, {"waits", suite_waits},
     };
     const struct row *row = argc >= 2 ? row_find(argv[1]) : NULL;
     if (row == NULL) {

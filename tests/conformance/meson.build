@@ -36,6 +36,7 @@ conformance_exe = executable(
   'test_resign.c',
   'test_restart.c',
   'test_servers.c',
+  'test_waits.c',
   include_directories: src_inc,
   c_args: [
     '-DHARNESS_PARENT="@0@"'.format(meson.project_source_root() / 'tests/integration'),

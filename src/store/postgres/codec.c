@@ -112,7 +112,7 @@ static void add_head(const struct cas_record *r, struct buf *out)
 /* Appends all other fields. */
 static void add_body(const struct cas_record *r, struct buf *out)
 {
-    buf_format(out, "\"format\":%d", FORMAT);
+    buf_format(out, PG_BODY_START "%d", FORMAT);
     add_string(out, ",\"leader\":", str_of(r->holder));
     buf_format(out,
                ",\"token\":%" PRId64 ",\"term\":%d,\"duration\":%" PRId64 ",\"longest\":%d"
@@ -175,6 +175,15 @@ void pg_value_write_over(const struct cas_record *replaced, struct cas_record *r
     buf_add_str(out, buf_str(&after));
     buf_fini(&before);
     buf_fini(&after);
+}
+
+void pg_value_shorten(const struct cas_record *replaced, const struct cas_record *record, struct buf *value)
+{
+    /* Only a marked row is known to end with the body that this release would write. */
+    if (record->renews != 0 && replaced->renews != 0) {
+        buf_clear(value);
+        add_head(record, value);
+    }
 }
 
 /*

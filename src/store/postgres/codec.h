@@ -28,9 +28,14 @@ bool pg_key_read(struct str key, struct election_id *out) EA_MUST_CHECK;
  */
 void pg_key_prefix(const char *space, struct str kind, struct str election, struct buf *out);
 
+/* A value consists of a head with the fields that a renewal changes, and a body that begins with this text. */
+#define PG_BODY_START "\"format\":"
+
 void pg_value_write(const struct cas_record *record, struct buf *out);
 /* Like pg_value_write(), but first sets record->renews, which is 0 unless the write only renews `replaced`. */
 void pg_value_write_over(const struct cas_record *replaced, struct cas_record *record, struct buf *out);
+/* Reduces the value of a repeated renewal to its head, which ends with a comma. The server keeps the row's body. */
+void pg_value_shorten(const struct cas_record *replaced, const struct cas_record *record, struct buf *value);
 /* Sets out->invalid if the value cannot be used. Release `out` with cas_record_fini(). */
 void pg_value_read(struct str value, struct cas_record *out);
 

@@ -216,7 +216,8 @@ void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, stru
         expand(sql, conn, template, NULL);
     }
     buf_format(&sql->text, "EXECUTE election_%" PRIx64, name);
-    pg_sql_add(sql, conn, sql->epoch[0] != '\0' ? "($1, $I);" : "($1, NULL);", value);
+    bool has_epoch = sql->epoch[0] != '\0' && strstr(template, "$I") != NULL;
+    pg_sql_add(sql, conn, has_epoch ? "($1, $I);" : "($1, NULL);", value);
 }
 
 /* Appends the body of the setup script's block to sql->text. */

@@ -14,7 +14,7 @@
 #define PG_PREFIX_BYTES_MAX 50
 #define PG_UUID_BYTES       37
 #define PG_SCHEMA_BYTES     256 /* fits a name of 63 characters in any client encoding */
-#define PG_PREPARED_MAX     16
+#define PG_PREPARED_MAX     24
 /* The only schema that is created on demand. Any other must exist, so that a typo creates no second store. */
 #define PG_OWN_SCHEMA "election"
 /* The name of the advisory lock under which tables are created, as an SQL literal. */

@@ -70,6 +70,7 @@ store_redis_lib = static_library(
     'metadata/checkpoint_write.c',
     'metadata/history.c',
     'metadata/info.c',
+    'metadata/last_reads.c',
     'metadata/leader.c',
     'metadata/options.c',
     'metadata/options_cache.c',

@@ -19,6 +19,7 @@
 #include "store/redis/catalog/catalog.h"
 #include "store/redis/conn/resolver.h"
 #include "store/redis/events/pubsub.h"
+#include "store/redis/metadata/last_reads.h"
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/metadata/throttle.h"
 #include "store/redis/request.h"
@@ -532,6 +533,7 @@ static void close_worker(struct redis_worker *worker)
     mem_free(worker->candidate_throttle);
     mem_free(worker->options_cache);
     leader_metadata_fini(worker);
+    last_reads_fini(worker);
     mem_free(worker->groups);
 }
 

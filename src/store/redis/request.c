@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "store/redis/catalog/catalog.h"
 #include "store/redis/events/pubsub.h"
+#include "store/redis/metadata/last_reads.h"
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/worker/health.h"
 #include "store/redis/worker/startup.h"
@@ -27,11 +28,12 @@ struct redis_request {
     struct redis_group *group;
     size_t next_step;
     struct redis_request *next; /* the next request in worker->deferred */
+    uint32_t changes;           /* for last_reads_put() */
+    struct election_request *subrequest; /* a read or a resignation; NULL until one is needed */
 
     /* The remaining fields are used only to enforce the election's lock_delay. */
     struct election_options
         options; /* the election's stored options if they are known, and otherwise those in the campaign */
-    struct election_request *subrequest; /* a history read or a resignation; NULL until one is needed */
     struct mono locked_until;
     struct str unchecked_reason; /* why the delay could not be checked, or empty */
 };
@@ -381,6 +383,51 @@ static enum step_result resign_early_grant(struct redis_request *self)
     return submit_subrequest(self, OP_RESIGN);
 }
 
+/* --- Waiting calls (DESIGN.md, "Waiting calls") --- */
+
+static enum step_result use_last_read(struct redis_request *self)
+{
+    struct election_request *request = &self->copy;
+    if (request->ends_wait) {
+        self->changes = last_reads_changes(self->worker->store, request);
+    }
+    bool is_waiter = request->accepts_cached && request->candidate.n > 0;
+    return is_waiter && last_reads_get(self->worker, request) ? STEP_FINISH : STEP_NEXT;
+}
+
+static enum step_result read_before_last_campaign(struct redis_request *self)
+{
+    const struct election_request *campaign = &self->copy;
+    bool is_plain = !campaign->by_handover && !election_options_are_set(&campaign->options);
+    /* A vacancy takes two more round trips, which must not use up the deadline. */
+    bool is_quick = self->worker->last_read_us * 10 < mono_sub(campaign->deadline, campaign->start);
+    /* If the servers reject writes, the campaign must fail, so that its client tries another agent. */
+    bool may_read = is_plain && is_quick && self->group->is_up;
+    return campaign->ends_wait && may_read ? submit_subrequest(self, OP_GET) : STEP_NEXT;
+}
+
+static enum step_result lose_to_read(struct redis_request *self)
+{
+    struct election_request *campaign = &self->copy;
+    const struct election_request *read = self->subrequest;
+    self->subrequest = NULL; /* The steps of the lock delay would take it for their own. */
+    if (read == NULL) {
+        return STEP_NEXT;
+    }
+    if (read->err == EA_UNAVAILABLE && !mono_before(loop_now(self->worker->loop), campaign->deadline)) {
+        return fail(self, read->err, read->reason);
+    }
+    if (read->err != EA_OK || read->lease.token == 0 || str_eq(read->lease.leader, campaign->candidate)) {
+        return STEP_NEXT;
+    }
+    election_request_clear(campaign, EA_OK, STR(""));
+    campaign->lease = read->lease;
+    campaign->decided = read->decided;
+    store_note_candidate(&self->worker->store->store, self->worker->index, campaign); /* E8 */
+    (void)count_lease(self);
+    return STEP_FINISH;
+}
+
 /* --- The list of steps --- */
 
 /* Sets of operations, with one bit for each enum election_op. */
@@ -390,6 +437,7 @@ enum {
     FOR_RESIGN = 1 << OP_RESIGN,
     FOR_INFO = 1 << OP_INFO,
     FOR_READS = 1 << OP_GET | FOR_INFO,
+    FOR_WAITS = FOR_CAMPAIGN | 1 << OP_GET,
     FOR_GRANTS = FOR_CAMPAIGN | FOR_RENEW | 1 << OP_HANDOVER,
     FOR_LISTS = 1 << OP_LIST | 1 << OP_KINDS | 1 << OP_LIST_CHECKPOINTS,
     FOR_REGISTERS = 1 << OP_SET_OPTIONS | 1 << OP_SET_CHECKPOINT | 1 << OP_GET_CHECKPOINT,
@@ -405,6 +453,9 @@ static const struct request_step {
     {run_list, FOR_LISTS},
     {find_group, FOR_ALL & ~FOR_LISTS},
     {run_register, FOR_REGISTERS},
+    {use_last_read, FOR_WAITS},
+    {read_before_last_campaign, FOR_CAMPAIGN},
+    {lose_to_read, FOR_CAMPAIGN},
     {read_history_before_campaign, FOR_CAMPAIGN},
     {reject_early_campaign, FOR_CAMPAIGN},
     {send_options, FOR_CAMPAIGN | FOR_RENEW},
@@ -424,10 +475,15 @@ static void finish(struct redis_request *self)
 {
     const struct election_request *result = &self->copy;
     struct election_request *request = self->caller;
+    if (result->ends_wait && (1 << result->op & FOR_WAITS) != 0) {
+        last_reads_put(self->worker, result, self->changes);
+        self->worker->last_read_us = mono_sub(loop_now(self->worker->loop), result->start);
+    }
     request->err = result->err;
     request->reason = result->reason;
     request->elected = result->elected;
     request->renewed = result->renewed;
+    request->is_cached = result->is_cached;
     request->is_overtaken = result->is_overtaken;
     request->blocked = result->blocked;
     request->blocked_until = result->blocked_until;
@@ -466,6 +522,7 @@ void redis_request_submit(struct redis_worker *worker, struct election_request *
     self->copy = *request;
     self->copy.done = resume;
     self->copy.user = self;
+    self->copy.is_cached = false;
     election_request_block(&self->copy, BLOCK_NONE, (struct mono){0});
     self->caller = request;
     self->worker = worker;

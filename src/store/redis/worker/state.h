@@ -131,6 +131,8 @@ struct redis_worker {
      */
     struct throttle *candidate_throttle;
     struct leader_entry *leaders;        /* the cache of leader metadata; NULL until its first use */
+    struct last_read *last_reads;        /* see last_reads.h; NULL until its first use */
+    int64_t last_read_us;                /* how long the latest request with `ends_wait` took */
     struct options_cache *options_cache; /* NULL until an election has options */
     struct redis_list *lists;            /* list requests that are waiting for their data */
     struct checkpoint_scan *checkpoints; /* NULL until checkpoints are first listed */
@@ -218,6 +220,7 @@ struct redis_store {
      */
     atomic_bool subscribed;
     atomic_bool polls_only; /* pub/sub does not work, although the store does */
+    _Atomic uint32_t changes[256]; /* leader changes, counted by the election's hash (last_reads.h) */
 
     unsigned n_workers;
     struct redis_worker workers[];
