@@ -57,7 +57,8 @@ func runLeaders() {
 	}
 }
 
-// tlsConfig returns a new configuration each time, so that the library shares no connections.
+// tlsConfig returns a new configuration each time, so that the library treats the candidate like a
+// separate process: it shares no connections and no renewal group.
 func tlsConfig() *tls.Config {
 	config := &tls.Config{RootCAs: x509.NewCertPool()}
 	if *caFile != "" {

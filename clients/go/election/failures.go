@@ -27,6 +27,12 @@ func (f *failureLog) failed(err error) {
 	f.log(err)
 }
 
+// failedQuietly counts a rate limit that the library has caused, and that a retry overcomes.
+func (f *failureLog) failedQuietly(err error) {
+	f.count++
+	f.opts.Logger.Debug("rate limit reached; retrying", "error", err)
+}
+
 // log reports a failure without counting it.
 func (f *failureLog) log(err error) {
 	if f.logged == nil {

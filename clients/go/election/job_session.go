@@ -57,7 +57,7 @@ func (s *jobSession) hold(ctx, stop context.Context, token int64, file *runFile)
 	s.lease, s.previous = s.newLease(ctx, token), nil
 	s.lease.runFile.Store(file) // before a renewal can revoke the lease
 	// A grant has no usable deadline, because it may have been delayed.
-	if err = s.renew(stop, s.lease); err == nil && s.lease.IsValid() {
+	if err = s.renew(stop, s.lease, 0); err == nil && s.lease.IsValid() {
 		s.leadership = beginLeadership(s.session, s.lease)
 	}
 	return err

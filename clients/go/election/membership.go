@@ -33,6 +33,8 @@ type membership struct {
 	group      *group
 	last       reply // has no slot before the first assignment
 	mismatches failureLog
+	cadence    *cadence
+	isSteady   bool // the last call has ended without a change
 }
 
 // sessionFor returns a session with the member's name, in the election of a shard or a slot.
@@ -49,12 +51,15 @@ func (m *membership) follow(ctx context.Context, retryRejections bool, apply fun
 	if err := m.rename(); err != nil {
 		return err
 	}
+	m.cadence = renewalGroups.newCadence(m.client)
+	defer m.cadence.close()
 	var rejection error
+	responded := m.opts.Clock.start()
 	for ctx.Err() == nil {
 		r, err := m.assign(ctx)
 		switch {
 		case err == nil:
-			m.last = r
+			m.last, responded = r, m.opts.Clock.start()
 			m.succeeded()
 			apply(r.Assigned)
 		case ctx.Err() != nil:
@@ -69,7 +74,7 @@ func (m *membership) follow(ctx context.Context, retryRejections bool, apply fun
 		case r.Code == "NOT_FOUND" && m.last.Slot != "":
 			m.last = reply{} // the next call takes a new slot
 		default:
-			delay := m.failed(err)
+			delay := m.renewalFailed(err, m.cadence, responded() < m.opts.Term/6)
 			if m.last.Slot != "" {
 				delay = min(delay, maxRenewalBackoff)
 			}
@@ -92,13 +97,23 @@ func asConfigError(err error) error {
 
 func (m *membership) assign(ctx context.Context) (reply, error) {
 	body := fields{"member": m.name, "shards": m.group.count, "term": m.opts.Term.Milliseconds()}
+	// The previous call's wait has allowed for this batch_wait, so it is read before the next plan.
+	if batchWait := m.cadence.batchWait; batchWait > 0 && m.isSteady && m.isHealthy() {
+		body["batch_wait"] = batchWait.Milliseconds()
+	}
 	wait, margin := time.Duration(0), maxWaitMargin
 	if m.last.Slot != "" {
 		body["slot"], body["token"], body["version"] = m.last.Slot, m.last.Token, m.last.Version
 		wait, margin = min(m.opts.Term/3, maxWait), min(max(m.opts.Term/6, 2*time.Second), maxWaitMargin)
+		m.cadence.plan(0)
+		if m.cadence.batchWait > 0 { // the next call renews the slot when this one has ended
+			wait = min(wait, m.cadence.interval.Round(time.Millisecond))
+		}
 	}
 	body["wait"] = wait.Milliseconds()
-	return m.client.call(ctx, http.MethodPost, body, wait+margin)
+	r, err := m.client.call(ctx, http.MethodPost, body, wait+margin)
+	m.isSteady = err == nil && m.last.Slot != "" && r.Version == m.last.Version
+	return r, err
 }
 
 func (m *membership) leave(ctx context.Context, meanwhile func()) {

@@ -54,8 +54,45 @@ func TestRoutineRenewals(t *testing.T) {
 	const ms = time.Millisecond
 	for name, row := range nonEmpty(t, fromJSON[table](vectors("routine.json")).Cases) {
 		routine := isRoutine(row.Term*ms, row.Remaining*ms, row.Latency*ms, row.Failures)
-		if interval := maxRenewalInterval(row.Term * ms); routine != row.Routine || interval != row.Interval*ms {
+		if interval := ownInterval(row.Term*ms, 1, 0); routine != row.Routine || interval != row.Interval*ms {
 			t.Errorf("%s: got %v and %v, want %v and %v", name, routine, interval, row.Routine, row.Interval*ms)
+		}
+	}
+}
+
+// isNear allows for a value of a table that is rounded to milliseconds.
+func isNear(got, milliseconds time.Duration) bool {
+	return (got - milliseconds*time.Millisecond).Abs() <= time.Millisecond
+}
+
+func TestBatchWaits(t *testing.T) {
+	type table struct {
+		Waits map[string]struct {
+			Term, Shortest, Longest time.Duration
+			BatchWait               time.Duration `json:"batch_wait"`
+		}
+	}
+	const ms = time.Millisecond
+	for name, row := range nonEmpty(t, fromJSON[table](vectors("routine.json")).Waits) {
+		wait := batchWaitFor(row.Term * ms)
+		shortest, longest := ownInterval(row.Term*ms, 0, wait), ownInterval(row.Term*ms, 1, wait)
+		if wait != row.BatchWait*ms || !isNear(shortest, row.Shortest) || !isNear(longest, row.Longest) {
+			t.Errorf("%s: got %v, and %v to %v", name, wait, shortest, longest)
+		}
+	}
+}
+
+func TestInstantsOfGroups(t *testing.T) {
+	type table struct {
+		Groups map[string]struct {
+			Term, Sent, Interval time.Duration
+			Group                int
+		}
+	}
+	const ms = time.Millisecond
+	for name, row := range nonEmpty(t, fromJSON[table](vectors("routine.json")).Groups) {
+		if got := groupInterval(row.Term*ms, row.Group, row.Sent*ms); !isNear(got, row.Interval) {
+			t.Errorf("%s: got %v, want %v", name, got, row.Interval*ms)
 		}
 	}
 }

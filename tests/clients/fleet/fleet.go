@@ -23,7 +23,8 @@ func check(err error) {
 }
 
 func lead(name string) {
-	// Candidates with different TLS configurations share no connections, like separate processes.
+	// Candidates with different TLS configurations share no connections and no renewal group, like
+	// separate processes.
 	e, err := election.New(name, election.Options{TLSConfig: &tls.Config{}})
 	check(err)
 	check(e.Run(context.Background(), func(ctx context.Context, lease *election.Lease) error {
