@@ -17,7 +17,8 @@ from common import BUILD, Agent, free_port, redis_server, wait_for, with_childre
 from harness import proto
 from harness.postgres import PASSWORD, Postgres
 
-LONG_TERM_S = 3600  # renew_load.c renews for this long
+LONG_TERM_S = 3600
+RENEWED_TERM_S = 15  # as in renew_load.c
 TIMEOUT_S = 60.0
 
 pb: Any = proto.load()[0]
@@ -62,7 +63,7 @@ class Deployment(contextlib.ExitStack, abc.ABC):
 
     @abc.abstractmethod
     def leases(self, connections: int, each: int) -> list[tuple[int, list[str]]]:
-        """Acquires leases for renew_load. Returns the port and the leases of each connection."""
+        """Acquires leases for one run of renew_load. Returns the port and the leases of each connection."""
 
     def prepare_writer(self, number: int) -> None:
         """Acquires the lease that this client of write_load needs."""
@@ -109,7 +110,7 @@ class Agents(Deployment):
         for i in range(connections):
             names = [f"renew-{each}-{i}-{n}" for n in range(each)]
             for name in names:
-                self.campaign(i % self.count, name, "a", LONG_TERM_S)
+                self.campaign(i % self.count, name, "a", RENEWED_TERM_S)
             plan.append((self.ports[i % self.count], names))
         return plan
 

@@ -22,10 +22,11 @@ from deployments import Agents, Deployment, Etcd, OnPostgres, OnRedis, OnRedisEv
 ETCD_MODULE, ETCD_VERSION = "go.etcd.io/etcd/server/v3", "v3.7.4"
 AGENTS: dict[str, type[Agents]] = {"redis": OnRedis, "redis-everysec": OnRedisEverysec, "postgres": OnPostgres}
 TITLES = {**{name: make.title for name, make in AGENTS.items()}, "etcd": Etcd.title, "etcd-leader": "The same, all clients at the Raft leader"}
+PREVIOUS = ", previous"
 SETTLE_S = 11.5  # a waiting candidate is announced to other agents until its third call
 ROWS = {
     "cpu": ("CPU of all servers (% of a core)", ".1f"), "agent_cpu": ("Of which the agents", ".1f"),
-    "relative_cpu": ("CPU relative to etcd", ".2f"), "memory": ("Memory of all servers (MiB)", ".0f"),
+    "etcd": ("CPU relative to etcd", ".2f"), "etcd-leader": ("CPU relative to etcd's best case", ".2f"), "memory": ("Memory of all servers (MiB)", ".0f"),
     "traffic": ("Traffic (kB/s)", ",.0f"), "commits": ("Commits/s", ".0f"),
     "client_cpu": ("CPU of all clients (% of a core)", ".1f"), "handover": ("Handover, p50 (ms)", ".1f"),
 }
@@ -46,9 +47,9 @@ def build_etcd() -> pathlib.Path:
 class Fleet:
     """The candidates, which run until the deployment is closed."""
 
-    def __init__(self, deployment: Deployment, client: str, ports: list[int], elections: int) -> None:
+    def __init__(self, deployment: Deployment, client: str, ports: list[int], elections: int, loadgen: pathlib.Path = LOADGEN) -> None:
         addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
-        command = [str(LOADGEN), "fleet", f"-address={addresses}", f"-client={client}", f"-elections={elections}"]
+        command = [str(loadgen), "fleet", f"-address={addresses}", f"-client={client}", f"-elections={elections}"]
         self.process = deployment.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         deployment.callback(self.process.kill)
 
@@ -96,9 +97,10 @@ def start(name: str, options: argparse.Namespace, stack: contextlib.ExitStack) -
     if name.startswith("etcd"):
         etcd = stack.enter_context(Etcd(str(options.etcd or build_etcd())))
         return etcd, Fleet(etcd, "etcd", etcd.ports if name == "etcd" else [etcd.ports[etcd.raft_leader()]], options.elections)
-    agents = AGENTS[name](options.build, threads=options.threads)
+    build, loadgen = (options.previous, options.previous / "bench/loadgen") if name.endswith(PREVIOUS) else (options.build, LOADGEN)
+    agents = AGENTS[name.removesuffix(PREVIOUS)](build, threads=options.threads)
     stack.enter_context(agents)
-    return agents, Fleet(agents, "library", [agent.http_port for agent in agents.agents], options.elections)
+    return agents, Fleet(agents, "library", [agent.http_port for agent in agents.agents], options.elections, loadgen)
 
 
 def measure(name: str, options: argparse.Namespace) -> Figures:
@@ -123,17 +125,19 @@ def main() -> None:
     parser.add_argument("--elections", type=int, default=1500, help="number of elections")
     parser.add_argument("--threads", type=int, default=1, help="worker threads of each agent")
     parser.add_argument("--build", type=pathlib.Path, default=BUILD, help="take the agent from this build directory")
+    parser.add_argument("--previous", type=pathlib.Path, metavar="BUILD", help="also measure the agent and the loadgen of this build directory")
     parser.add_argument("--etcd", metavar="PROGRAM", help=f"use this server instead of building etcd {ETCD_VERSION}")
     options = parser.parse_args()
     require_optimized(options.build)
     build_loadgen()
-    results = alternate(options.rounds, [functools.partial(measure, name, options) for name in options.only])
+    names = options.only + [name + PREVIOUS for name in options.only if options.previous and name in AGENTS]
+    results = alternate(options.rounds, [functools.partial(measure, name, options) for name in names])
     columns = [{key: statistics.median(figures[key] for figures in rounds) for key in rounds[0]} for rounds in results]
-    if "etcd" in options.only:
+    for peer in {"etcd", "etcd-leader"}.intersection(names):
         for column in columns:
-            column["relative_cpu"] = column["cpu"] / columns[options.only.index("etcd")]["cpu"]
+            column[peer] = column["cpu"] / columns[names.index(peer)]["cpu"]
     rows = [[title, *(format(column[key], spec) if key in column else "" for column in columns)] for key, (title, spec) in ROWS.items()]
-    print_table(["", *(TITLES[name] for name in options.only)], [row for row in rows if any(row[1:])])
+    print_table(["", *(TITLES.get(name, name) for name in names)], [row for row in rows if any(row[1:])])
 
 
 if __name__ == "__main__":

@@ -21,7 +21,7 @@
 #include "base/mem.h"
 #include "electctl/bench/load.h"
 
-#define TERM_MS           3600000
+#define TERM_MS           15000
 #define ETCD_TTL_FIELD    "\x18\x90\x1c" /* a TTL of 3600 s, the last field of a response */
 #define LEASES_MAX        128            /* per connection */
 #define WARM_UP_NS        INT64_C(300000000)
