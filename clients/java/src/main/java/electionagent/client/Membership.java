@@ -1,5 +1,6 @@
 package electionagent.client;
 
+import electionagent.client.Clocks.Stopwatch;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Optional;
@@ -24,7 +25,10 @@ final class Membership {
   private final Client client;
   private final Monitor monitor;
   private final Monitor mismatches;
+  private final Cadence cadence;
   private boolean persistent;
+  private boolean isSteady; // the last call has ended without a change
+  private Stopwatch responded;
   private Reply last; // null without a slot
   private long pauseMillis; // before the next request
 
@@ -36,6 +40,8 @@ final class Membership {
     this.persistent = persistent;
     config = group.options();
     mismatches = new Monitor(config, monitor);
+    cadence = new Cadence(config);
+    responded = config.clocks.start();
     name = config.name + (config.exactName ? "" : "." + UUID.randomUUID().toString().substring(24));
   }
 
@@ -46,10 +52,14 @@ final class Membership {
       Thread.sleep(pauseMillis);
       pauseMillis = 0;
       try {
-        last = assign();
+        Reply previous = last;
+        last = assign(failures);
+        isSteady = previous != null && previous.string("version").equals(last.string("version"));
+        responded = config.clocks.start();
         succeeded();
         return Optional.of(assignedShards());
       } catch (ElectionException e) {
+        isSteady = false;
         String code = e instanceof NotLeaderException refusal ? refusal.code : "";
         if (code.equals("HELD")) {
           last = null;
@@ -69,7 +79,11 @@ final class Membership {
         if (rejection != null && lastTry && !persistent) {
           throw rejection;
         }
-        monitor.requestFailed(e);
+        if (cadence.failed(e) && responded.elapsedMillis() < config.termMillis / 6) {
+          monitor.burstRejected(e);
+        } else {
+          monitor.requestFailed(e);
+        }
         pauseMillis = backoffMillis(failures);
       }
     }
@@ -77,6 +91,7 @@ final class Membership {
 
   /** Gives up the slot, and calls the function before each backoff. */
   void leave(Runnable meanwhile) throws InterruptedException {
+    cadence.close();
     if (last != null) {
       Config slot = group.configFor(last.string("slot"), name);
       var slotMonitor = new Monitor(slot, monitor);
@@ -85,7 +100,7 @@ final class Membership {
     }
   }
 
-  private Reply assign() throws InterruptedException {
+  private Reply assign(int failures) throws InterruptedException {
     var body = new HashMap<String, Object>();
     body.put("member", name);
     body.put("shards", group.count());
@@ -93,13 +108,24 @@ final class Membership {
     if (last == null) {
       return client.call("POST", body, MAX_MARGIN_MILLIS);
     }
-    long wait = config.partOfTerm(3, 0, MAX_WAIT_MILLIS);
+    long batchWait = cadence.batchWaitMillis(); // the previous call's wait has allowed for it
+    if (batchWait > 0 && isSteady && Pacing.isHealthy(client.latencyMillis(), failures)) {
+      body.put("batch_wait", batchWait);
+    }
+    long wait = planWaitMillis();
     body.put("wait", wait);
     body.put("slot", last.string("slot"));
     body.put("token", last.number("token"));
     body.put("version", last.string("version"));
     long margin = config.partOfTerm(6, MIN_MARGIN_MILLIS, MAX_MARGIN_MILLIS);
     return client.call("POST", body, wait + margin);
+  }
+
+  /** Returns the wait of a call that begins now. The next call renews the slot at its end. */
+  private long planWaitMillis() {
+    long wait = config.partOfTerm(3, 0, MAX_WAIT_MILLIS);
+    cadence.plan(config.clocks.monotonicMillis());
+    return cadence.batchWaitMillis() > 0 ? Math.min(wait, cadence.intervalMillis()) : wait;
   }
 
   private Set<Integer> assignedShards() {

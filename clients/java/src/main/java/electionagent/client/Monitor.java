@@ -1,5 +1,6 @@
 package electionagent.client;
 
+import static java.lang.System.Logger.Level.DEBUG;
 import static java.lang.System.Logger.Level.INFO;
 import static java.lang.System.Logger.Level.WARNING;
 
@@ -94,6 +95,12 @@ final class Monitor {
     if (logged.size() < MAX_CAUSES && logged.putIfAbsent(key, config.clocks.start()) == null) {
       config.log(WARNING, "request to agent failed; retrying", "error", cause);
     }
+  }
+
+  /** Records a failure that needs no warning, because the renewal groups have been dissolved. */
+  void burstRejected(ElectionException error) {
+    rememberRequestError(error);
+    config.log(DEBUG, "rate limit reached; retrying", "error", error.getMessage());
   }
 
   void requestSucceeded() {

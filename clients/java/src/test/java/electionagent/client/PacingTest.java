@@ -10,6 +10,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 
 final class PacingTest {
+  private static final double ROUNDING = 1;
+
   @TestFactory
   Stream<DynamicTest> pacing() {
     return Vectors.load("pacing.json").each("cases", PacingTest::check);
@@ -18,6 +20,16 @@ final class PacingTest {
   @TestFactory
   Stream<DynamicTest> routineRenewals() {
     return Vectors.load("routine.json").each("cases", PacingTest::checkRoutine);
+  }
+
+  @TestFactory
+  Stream<DynamicTest> batchWaits() {
+    return Vectors.load("routine.json").each("waits", PacingTest::checkBatchWait);
+  }
+
+  @TestFactory
+  Stream<DynamicTest> instantsOfGroups() {
+    return Vectors.load("routine.json").each("groups", PacingTest::checkGroup);
   }
 
   @TestFactory
@@ -48,7 +60,21 @@ final class PacingTest {
     assertEquals(
         row.flag("routine"),
         Pacing.isRoutine(term, remaining, row.number("latency"), row.number("failures")));
-    assertEquals(row.number("interval"), Pacing.maxRenewalIntervalMillis(term));
+    assertEquals(row.number("interval"), Pacing.ownIntervalMillis(term, 1, 0));
+  }
+
+  private static void checkBatchWait(Vectors row) {
+    long term = row.number("term");
+    long wait = row.number("batch_wait");
+    assertEquals(wait, Pacing.batchWaitMillis(term));
+    assertEquals(row.number("shortest"), Pacing.ownIntervalMillis(term, 0, wait), ROUNDING);
+    assertEquals(row.number("longest"), Pacing.ownIntervalMillis(term, 1, wait), ROUNDING);
+  }
+
+  private static void checkGroup(Vectors row) {
+    int group = (int) row.number("group");
+    long interval = Pacing.groupIntervalMillis(row.number("term"), group, row.number("sent"));
+    assertEquals(row.number("interval"), interval, ROUNDING);
   }
 
   private static void check(Vectors row) {
