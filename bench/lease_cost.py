@@ -25,6 +25,7 @@ from postgres_traffic import MONTH_S
 
 TERM_S, SHARDS, REPLICAS = 15, 64, 3
 CHECKPOINT_S = 300  # PostgreSQL's default
+SETTLE_S = 95  # until the messages of the last handovers have been deleted
 KEEP_WAL = {"wal_keep_size": "1GB"}
 POSITION = """SELECT pg_current_wal_flush_lsn(), pg_snapshot_xmax(pg_current_snapshot()),
     pg_total_relation_size('election.ela_records')"""
@@ -106,15 +107,22 @@ def observe(server: Postgres, leases: int, options: argparse.Namespace) -> list[
     ]
 
 
+def start_replica(group: shard_workers.Group, build: pathlib.Path, library: str) -> shard_workers.Worker:
+    print_endpoint = ["sh", "-c", 'echo "endpoint=$ELECTION_ENDPOINTS" >&2; exec "$@"', "sh"]
+    command = [build / "election-agent", "exec", "--", *print_endpoint, *shard_workers.command(library)]
+    worker = group.worker(library, command)
+    worker.logs("endpoint=")
+    return worker.join(endpoints=re.findall(r"endpoint=(\S+)", worker.output)[0])
+
+
 def measure_shards(options: argparse.Namespace, library: str) -> list[str]:
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(Postgres(**KEEP_WAL)).start()
         env = {"EA_STORE": f"postgres://app:{PASSWORD}@127.0.0.1:{server.port}/app?sslmode=disable&gssencmode=disable"}
         group = stack.enter_context(shard_workers.Group([], env, count=SHARDS, term=TERM_S * 1000, tick=3000))
-        command = [options.build / "election-agent", "exec", "--", *shard_workers.command(library)]
-        workers = [group.worker(library, command).join(endpoints=None, metadata=None) for _ in range(REPLICAS)]
+        workers = [start_replica(group, options.build, library) for _ in range(REPLICAS)]
         wait_for(lambda: group.balance(workers), "a balanced group", 120)
-        time.sleep(TERM_S)  # until the last leases have joined their renewal groups
+        time.sleep(SETTLE_S)
         tenures = len(group.tenures())
         figures = observe(server, SHARDS, options)
         if len(group.tenures()) != tenures:

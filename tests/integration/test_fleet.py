@@ -12,6 +12,7 @@ import pytest
 from harness.agent import Agent
 from harness.clock import Clock
 from harness.postgres import Postgres
+from harness.program import wait_for
 from harness.redis import Server
 from harness.redis_setup import PATIENT, all_count, make_cluster, managed, on, is_in_quorum, servers  # noqa: F401
 from harness.replicated import Sentinel, sentinel_url
@@ -118,3 +119,22 @@ def test_redis_records_a_waiting_candidate_once_in_ten_seconds(clock: Clock, age
     began, before = clock.monotonic(), info(node, "cmdstat_zadd:calls=")
     assert not clock.call(campaign, agent, "job", "b", TERM, wait=8000)[1]["elected"]
     assert 1 <= info(node, "cmdstat_zadd:calls=") - before <= 1 + (clock.monotonic() - began) // 10
+
+
+@pytest.mark.parametrize("topology", ["quorum", pytest.param("cluster", marks=pytest.mark.thorough)])
+def test_a_repeated_waiting_call_writes_no_lease_key_on_redis(clock: Clock, agents: Any, servers: Any, topology: str) -> None:  # noqa: F811
+    nodes = make_cluster(servers) if topology == "cluster" else servers(3)
+    settings = on([f"{nodes[0].url}?addr=127.0.0.1:{nodes[1].port}"], REDIS_MODE=topology) if topology == "cluster" else on(nodes)
+    agent = agents(**settings | PATIENT, THREADS=1).start(clock=clock)
+    clock.wait_for(lambda: campaign(agent, "job", "a", TERM)[1].get("elected"), "a leader")
+    clock.advance(11)  # the first waiters of an agent campaign more often
+
+    def lost_campaigns() -> int:
+        before = sum(info(node, "cmdstat_set:calls=") for node in nodes)
+        assert campaign(agent, "job", "b", TERM, wait=20, waited=5000)[1]["leader"] == "a"
+        return sum(info(node, "cmdstat_set:calls=") for node in nodes) - before
+
+    assert lost_campaigns() > 0
+    wait_for(lambda: lost_campaigns() == 0, "a call that follows the last one within 250 ms")
+    assert resign(agent, "job", "a")[0] == 200
+    assert campaign(agent, "job", "b", TERM, wait=TERM, waited=5000)[1]["elected"]

@@ -111,6 +111,55 @@ def test_an_agent_whose_notifications_are_dropped_keeps_polling(clock, primary, 
         clock.wait_for(lambda: not listed(reader), "the resignation", 1.5)
 
 
+@pytest.mark.parametrize("pooled", [False, pytest.param(True, marks=pytest.mark.thorough)])
+def test_a_repeated_renewal_and_a_read_do_not_transfer_the_row(primary, on, prefix, tap, pooled):  # noqa: F811
+    with PgBouncer(primary) as pooler:
+        wire = tap(pooler.start() if pooled else primary)
+        agent = on(wire.url).start()
+        metadata = METADATA + '"format":1,'  # like the start of the body, and like the end of a head
+        token = campaign(agent, "job", "a", LONG, metadata=metadata)[1]["token"]
+        for _ in range(3):  # the first has no nonce of an earlier renewal
+            assert extend(agent, "job", "a", LONG, token=token)[0] == 200
+        before = stored(primary, prefix)
+        wire.sent.clear()
+        assert extend(agent, "job", "a", LONG, token=token)[0] == 200
+        after = stored(primary, prefix)
+        assert not any(METADATA.encode() in data for data in wire.sent)
+        assert after["renewed"] > before["renewed"] and {**after, "renewed": 0, "nonce": 0} == {**before, "renewed": 0, "nonce": 0}
+        wire.received.clear()
+        assert agent.json("GET", "/election/default/job")[1]["metadata"] == metadata
+        assert wire.count("election/default/job") == 0
+
+
+def test_a_read_finds_a_change_that_the_feed_has_not_delivered(primary, on, prefix, tap):  # noqa: F811
+    def read():
+        status, body = reader.json("GET", "/election/default/job")
+        return body["metadata"] if status == 200 else status
+
+    checkpoint = "/elections/default/job/checkpoint"
+    writer, reader = on(primary.url()).start(), on(tap(primary, drops_notifications=True).url).start()
+    for metadata in "first", "second":
+        token = campaign(writer, "job", "a", LONG, metadata=metadata)[1]["token"]
+        assert read() == read() == metadata
+    assert writer.json("PUT", checkpoint, {"leader": "a", "token": token, "value": "7"})[0] == 200
+    assert resign(writer, "job", "a")[0] == 200 and read() == 404
+    assert reader.json("GET", checkpoint)[1]["value"] == "7"
+    primary.sql(f"DELETE FROM election.{prefix}_records WHERE key = 'election/default/job'")
+    assert not reader.json("GET", checkpoint)[1].get("value")
+
+
+def test_a_waiting_candidate_keeps_the_version_of_its_row(clock, primary, on, prefix):  # noqa: F811
+    def row():
+        assert not campaign(agent, "job", "b", LONG)[1]["elected"]
+        return primary.sql(f"SELECT version, written FROM election.{prefix}_records WHERE key LIKE 'alive//default/job/b'").split("|")
+
+    agent = on(primary.url()).start()
+    assert campaign(agent, "job", "a", LONG)[1]["elected"]
+    version, written = clock.wait_for(lambda: (found := row())[0] and found, "the candidate's row")
+    clock.wait_for(lambda: row()[1] != written, "its update", 30, step=2)
+    assert row()[0] == version
+
+
 def test_the_standby_state_and_a_read_only_store_use_notifications(primary, on, tap):  # noqa: F811
     wires = tap(primary), tap(primary)
     writer, agent, monitor = on(primary.url()).start(), on(wires[0].url).start(), on(wires[1].url).as_monitor().start()
@@ -138,7 +187,7 @@ def test_a_repeated_wait_starts_from_the_cache_and_ends_with_a_read(clock, prima
         wire.sent.clear()
         status, response = campaign(waiter, "job", "b", LONG, wait=20, **fields)
         assert status == 200 and response["leader"] == "a", response
-        return sum(data.count(b"\telection/default/job\telection/default/job") for data in wire.sent)
+        return sum(data.count(b"\telection/default/job\t") for data in wire.sent)
 
     wire = tap(primary)
     writer, waiter = on(primary.url()).start(), on(wire.url, THREADS=1).start()

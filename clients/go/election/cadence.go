@@ -49,7 +49,11 @@ type groupSet struct {
 	dissolved stopwatch // nil until a rate limit has been reached
 }
 
-const noGroup = -1
+const (
+	noGroup = -1
+	// With a longer term, a group's idle connections can close between renewals.
+	maxGroupTerm = 80 * time.Second
+)
 
 // A cadence decides when one lease is renewed next. One goroutine uses it at a time.
 type cadence struct {
@@ -88,7 +92,7 @@ func (c *cadence) plan(age time.Duration) {
 			c.interval = scale(c.interval, c.registry.random())
 		}
 		c.batchWait = 0
-	case set.leases == 1:
+	case set.leases == 1 || term > maxGroupTerm:
 		c.batchWait = batchWaitFor(term)
 		c.interval = ownInterval(term, c.jitter, c.batchWait)
 	default:

@@ -155,6 +155,14 @@ func TestShortTermsAndLocalElectionsFormNoGroups(t *testing.T) {
 	wantPlans(t, leases, 0, 0, longestInterval)
 }
 
+func TestLongTermsWaitButFormNoGroups(t *testing.T) {
+	r := newCadenceRig(t)
+	leases := r.start(3, Options{Term: 81 * time.Second})
+	wantGroups(t, leases, singles(3)...)
+	wantPlans(t, leases, 250*time.Millisecond, 24300*time.Millisecond, 26750*time.Millisecond)
+	wantGroups(t, r.start(3, Options{Term: 80 * time.Second}), 3)
+}
+
 func TestMoreLeasesThanGroupsCanHoldDoNotWait(t *testing.T) {
 	leases := newCadenceRig(t).start(385, Options{})
 	wantPlans(t, leases, 0, 0, longestInterval)

@@ -81,6 +81,12 @@ def test_short_terms_and_local_elections_form_no_groups(start):
     assert group_sizes(leases) == 6 * [1] and not any(lease.batch_wait_ms for lease in leases)
 
 
+def test_long_terms_wait_but_form_no_groups(start):
+    leases = start(3, term=81)
+    assert group_sizes(leases) == 3 * [1] and all(lease.batch_wait_ms == 250 for lease in leases)
+    assert group_sizes(start(3, term=80)) == [3]
+
+
 def test_more_leases_than_the_groups_can_hold_do_not_wait(start):
     leases = start(385)
     assert not any(lease.batch_wait_ms for lease in leases)

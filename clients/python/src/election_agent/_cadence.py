@@ -12,6 +12,8 @@ from ._errors import ElectionError, UnavailableError
 from ._pacing import GROUP_SIZE, GROUPS, batch_wait_ms, group_interval, own_interval
 from ._timing import Stopwatch
 
+_MAX_GROUP_TERM = 80  # with a longer one, a group's idle connections can close between renewals
+
 
 class _Groups:
     """The renewal groups of the leases that have the same endpoints and term."""
@@ -50,7 +52,7 @@ class Cadence:
                 self.batch_wait_ms = 0
                 return
             self.batch_wait_ms = batch_wait_ms(term)
-            if groups.leases == 1:
+            if groups.leases == 1 or term > _MAX_GROUP_TERM:
                 self.interval = own_interval(term, self._jitter, self.batch_wait_ms)
                 return
             if self._group is None:

@@ -18,7 +18,7 @@ final class Cadence implements AutoCloseable {
   private static final long MAX_AGE_ERROR_MILLIS = 20;
   // The JDK closes an idle connection after 29 to 30 s. With a longer period, every member of a
   // group would need a new connection for every renewal.
-  private static final long MAX_GROUP_TERM_MILLIS = 3 * 29_000;
+  private static final long MAX_GROUP_TERM_MILLIS = 80_000;
   // Also the lock of all groups, which no thread of the application takes.
   private static final Map<String, Groups> ALL = new HashMap<>();
 
