@@ -28,6 +28,12 @@ export const storeOutages = new WeakSet<Error>()
 /** The errors with which an overloaded agent rejected a request without executing it. */
 export const overloads = new WeakSet<Error>()
 
+/** The errors with status 429. */
+export const rateLimits = new WeakSet<Error>()
+
+/** The errors with status 429, or with a proxy's 503, which is how nginx reports its limits. */
+export const possibleRateLimits = new WeakSet<Error>()
+
 /** The errors of requests that were never sent, because the connection was refused. */
 export const refusals = new WeakSet<Error>()
 

@@ -1,12 +1,21 @@
 import { randomBytes } from 'node:crypto'
 
+import { Cadence } from './cadence.js'
 import { Client } from './client.js'
 import { ConfigError, isRejection, messageOf, NotLeaderError } from './errors.js'
 import { Monitor } from './monitor.js'
 import type { Config } from './options.js'
+import { isHealthy } from './pacing.js'
 import type { Reply } from './reply.js'
 import { resign } from './resignation.js'
-import { between, clamp, MAX_RENEWAL_BACKOFF_MS, MIN_BACKOFF_MS, sleep } from './timing.js'
+import {
+  between,
+  clamp,
+  MAX_RENEWAL_BACKOFF_MS,
+  MIN_BACKOFF_MS,
+  sleep,
+  startStopwatch,
+} from './timing.js'
 
 const MAX_WAIT_MS = 20_000 // below the idle timeout of common proxies
 const MIN_MARGIN_MS = 2000
@@ -25,7 +34,10 @@ export interface Group {
 /** The protocol between one member and the agents: join, wait for an assignment, and leave. */
 export class Membership {
   readonly name: string
+  readonly #cadence: Cadence
   #last?: Reply
+  #isSteady = false // the last call has ended without a change
+  #responded = startStopwatch()
 
   constructor(
     private readonly group: Group,
@@ -35,6 +47,7 @@ export class Membership {
   ) {
     const { name, exactName } = group.config
     this.name = exactName ? name : `${name}.${randomBytes(6).toString('hex')}`
+    this.#cadence = new Cadence(group.config)
   }
 
   /**
@@ -49,7 +62,7 @@ export class Membership {
     let failures = 0
     while (!this.stop.aborted) {
       try {
-        this.#last = await this.#assign()
+        this.#last = await this.#assign(failures)
       } catch (error) {
         if (this.stop.aborted) return
         const code = error instanceof NotLeaderError && error.code
@@ -61,7 +74,9 @@ export class Membership {
           if (isRejection(error)) rejection = error
           const lastTry = ++failures >= Math.max(MIN_STARTUP_ATTEMPTS, this.client.targets)
           if (rejection && lastTry && !persistent) throw rejection
-          this.monitor.requestFailed(error)
+          const quietly = this.#cadence.failed(error) && this.#responded() < config.termMs / 6
+          if (quietly) this.monitor.recordRequestError(error)
+          else this.monitor.requestFailed(error)
           await sleep(this.#backoffMs(failures), this.stop)
           continue
         }
@@ -79,6 +94,7 @@ export class Membership {
 
   /** @param meanwhile Called before each backoff. */
   async leave(meanwhile: () => void): Promise<void> {
+    this.#cadence.close()
     if (!this.#last) return
     const config = this.group.configFor(this.#last.slot)
     const client = new Client(config, 'lease', this.client)
@@ -87,18 +103,34 @@ export class Membership {
     client.close()
   }
 
-  #assign(): Promise<Reply> {
+  async #assign(failures: number): Promise<Reply> {
     const { termMs } = this.group.config
     const { slot, token, version } = this.#last ?? {}
-    const wait = slot ? Math.min(Math.floor(termMs / 3), MAX_WAIT_MS) : 0
+    const mayWait = this.#isSteady && isHealthy(this.client.latencyMs, failures)
+    // Read before the next plan, because the previous call's wait has allowed for this value.
+    const batchWaitMs = mayWait ? this.#cadence.batchWaitMs : 0
+    const wait = slot ? this.#planWait() : 0
     const marginMs = slot ? clamp(termMs / 6, MIN_MARGIN_MS, MAX_MARGIN_MS) : MAX_MARGIN_MS
     const shards = this.group.count
-    return this.client.call({
+    this.#isSteady = false
+    const reply = await this.client.call({
       method: 'POST',
       body: { member: this.name, shards, term: termMs, wait, slot, token, version },
       timeoutMs: wait + marginMs,
+      batchWaitMs,
       signal: this.stop,
     })
+    this.#isSteady = reply.version === version
+    this.#responded = startStopwatch()
+    return reply
+  }
+
+  /** Returns the `wait` of a call. The next call renews the slot when this one has ended. */
+  #planWait(): number {
+    const cadence = this.#cadence
+    const longestMs = Math.min(Math.floor(this.group.config.termMs / 3), MAX_WAIT_MS)
+    cadence.plan(0)
+    return cadence.batchWaitMs ? Math.min(longestMs, Math.ceil(cadence.intervalMs)) : longestMs
   }
 
   /** Returns 0 until every endpoint has failed. */

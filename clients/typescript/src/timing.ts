@@ -7,6 +7,7 @@ export const MIN_BACKOFF_MS = 100
 /** A lease must not expire in a backoff after the store has recovered. */
 export const MAX_RENEWAL_BACKOFF_MS = 800
 const TIMEOUT_STEPS = 20
+const BOOT_CLOCK_STEP_MS = 10
 const MAX_TIMER_MS = 2 ** 31 - 1 // a longer timer would fire immediately
 
 /** Returns the milliseconds that have elapsed since it was started. */
@@ -30,6 +31,13 @@ const elapsed = (from: Reading, to: Reading) =>
 
 export function startStopwatch(): Stopwatch {
   const start = readClocks()
+  return () => elapsed(start, readClocks())
+}
+
+/** Like `startStopwatch`, which can be ahead by a step of the boot clock. This one is not. */
+export function startPreciseStopwatch(): Stopwatch {
+  const { monotonic, boot } = readClocks()
+  const start = { monotonic, boot: boot + BOOT_CLOCK_STEP_MS }
   return () => elapsed(start, readClocks())
 }
 

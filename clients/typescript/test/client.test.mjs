@@ -89,3 +89,17 @@ for (const [title, repeats, { reused = true, fault = disconnect, mayBlock, reque
     assert.equal(steps.length, repeats ? 1 : 2)
   })
 }
+
+test('a cancellation does not wait for a batch', async ({ t }) => {
+  const stop = new AbortController()
+  const call = await connect(t, [() => stop.abort()])
+  const reply = call({ method: 'PATCH', batchWaitMs: 600_000, signal: stop.signal })
+  await assert.rejects(reply, /canceled/)
+})
+
+test("a call's copies and timeout begin after its batch wait", async ({ t }) => {
+  const steps = [(response) => setTimeout(respond, 300, response), disconnect]
+  const call = await connect(t, steps, false)
+  await call({ timeoutMs: 1, batchWaitMs: 600_000 })
+  assert.equal(steps.length, 1)
+})
