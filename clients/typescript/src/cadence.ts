@@ -31,8 +31,12 @@ export class Cadence {
     this.intervalMs = ownIntervalMs(config.termMs, this.#jitter, 0)
   }
 
-  /** Plans the next renewal after a successful one, which was sent `ageMs` ago. */
-  plan(ageMs: number): void {
+  /**
+   * Plans the next renewal after a successful one.
+   *
+   * @param sentAt By `performance.now()`. That can stop during suspend, which only moves the phase.
+   */
+  plan(sentAt: number): void {
     const { termMs, local } = this.config
     if (local || !batchWaitMs(termMs)) return
     const groups = (this.#groups ??= this.#join())
@@ -51,9 +55,7 @@ export class Cadence {
       this.#group = groups.sizes.findIndex((size) => size < GROUP_SIZE)
       groups.sizes[this.#group]++
     }
-    // This clock can stop during suspend, which only changes the phase.
-    const sentMs = performance.now() + groups.phaseMs - ageMs
-    this.intervalMs = groupIntervalMs(termMs, this.#group, sentMs)
+    this.intervalMs = groupIntervalMs(termMs, this.#group, sentAt + groups.phaseMs)
   }
 
   /** Dissolves the groups after a rate limit. Returns whether their bursts explain the error. */

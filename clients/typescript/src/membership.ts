@@ -129,7 +129,7 @@ export class Membership {
   #planWait(): number {
     const cadence = this.#cadence
     const longestMs = Math.min(Math.floor(this.group.config.termMs / 3), MAX_WAIT_MS)
-    cadence.plan(0)
+    cadence.plan(performance.now())
     return cadence.batchWaitMs ? Math.min(longestMs, Math.ceil(cadence.intervalMs)) : longestMs
   }
 
