@@ -42,7 +42,6 @@ func groupKeyOf(c *client) groupKey {
 // A groupSet holds the renewal groups of one key.
 type groupSet struct {
 	key       groupKey
-	age       stopwatch
 	phase     time.Duration
 	leases    int // including those without a group
 	sizes     [maxGroups]int
@@ -74,8 +73,14 @@ func (r *groupRegistry) newCadence(client *client) *cadence {
 	return c
 }
 
-// plan schedules the next renewal after a successful one of the given age.
-func (c *cadence) plan(age time.Duration) {
+// now reads the monotonic clock. That can stop during suspend, which only moves the phase.
+func (c *cadence) now() time.Duration {
+	monotonic, _ := c.registry.clock()
+	return monotonic
+}
+
+// plan schedules the next renewal after a successful one, which was sent at this result of now.
+func (c *cadence) plan(sent time.Duration) {
 	term := c.client.opts.Term
 	if c.client.opts.isLocal() || batchWaitFor(term) == 0 {
 		return
@@ -101,7 +106,7 @@ func (c *cadence) plan(age time.Duration) {
 			set.sizes[c.group]++
 		}
 		c.batchWait = batchWaitFor(term)
-		c.interval = groupInterval(term, c.group, set.age()+set.phase-age)
+		c.interval = groupInterval(term, c.group, sent+set.phase)
 	}
 }
 
@@ -112,7 +117,7 @@ func (c *cadence) joinSet() {
 		r.sets = map[groupKey]*groupSet{}
 	}
 	if r.sets[key] == nil {
-		r.sets[key] = &groupSet{key: key, age: r.clock.start(), phase: scale(key.term, r.random())}
+		r.sets[key] = &groupSet{key: key, phase: scale(key.term, r.random())}
 	}
 	c.set = r.sets[key]
 	c.set.leases++

@@ -109,9 +109,9 @@ func TestMembersMeetAtOneInstant(t *testing.T) {
 	r := newCadenceRig(t)
 	leases := r.start(2, Options{})
 	r.now += leases[0].interval + longBatchWait
-	leases[0].plan(longBatchWait)
+	leases[0].plan(r.now - longBatchWait)
 	r.now += time.Second
-	leases[1].plan(0)
+	leases[1].plan(r.now)
 	if got, want := leases[1].interval, groupPeriod-longBatchWait-time.Second; leases[0].interval != groupPeriod || got != want {
 		t.Errorf("got %v and %v, want %v and %v", leases[0].interval, got, groupPeriod, want)
 	}

@@ -4,6 +4,9 @@ import type { Config } from './options.js'
 import { batchWaitMs, GROUP_SIZE, groupIntervalMs, GROUPS, ownIntervalMs } from './pacing.js'
 import { between, startStopwatch, type Stopwatch } from './timing.js'
 
+// With a longer term, a group's idle connections can close between renewals.
+const MAX_GROUP_TERM_MS = 80_000
+
 /** The renewal groups of the leases that have the same endpoints and term. */
 interface Groups {
   key: string
@@ -47,7 +50,7 @@ export class Cadence {
       return
     }
     this.batchWaitMs = batchWaitMs(termMs)
-    if (groups.leases === 1) {
+    if (groups.leases === 1 || termMs > MAX_GROUP_TERM_MS) {
       this.intervalMs = ownIntervalMs(termMs, this.#jitter, this.batchWaitMs)
       return
     }

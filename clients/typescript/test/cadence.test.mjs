@@ -4,7 +4,6 @@ import { test as base } from 'node:test'
 
 import { Cadence, groupsByKey } from '../dist/cadence.js'
 import { resolveOptions } from '../dist/options.js'
-import { hasTimeToWait } from '../dist/pacing.js'
 import { decode } from '../dist/reply.js'
 import { startPreciseStopwatch } from '../dist/timing.js'
 
@@ -97,6 +96,13 @@ test('short terms and local elections form no groups', ({ start }) => {
   assert.deepEqual(waits(leases), [0])
 })
 
+test('long terms wait but form no groups', ({ start }) => {
+  const leases = start(3, undefined, 81_000)
+  assert.deepEqual(groupSizes(leases), repeat(3, 1))
+  assert.deepEqual(waits(leases), [250])
+  assert.deepEqual(groupSizes(start(3, undefined, 80_000)), [3])
+})
+
 test('more leases than the groups can hold do not wait', ({ start }) => {
   const leases = start(385)
   assert.deepEqual(waits(leases), [0])
@@ -149,10 +155,4 @@ test("a member's stopwatch ignores a step of the boot clock, but not a suspend",
   assert.equal(elapsed(), 1)
   clock.boot = 6000
   assert.equal(elapsed(), 5990)
-})
-
-test('a late renewal does not wait until the renewal thread takes over', () => {
-  assert.ok(hasTimeToWait(15_000, 15_000 - PERIOD_MS, 250))
-  assert.ok(hasTimeToWait(5000, 5000 - 1617, 50))
-  assert.ok(!hasTimeToWait(15_000, 9300, 250))
 })

@@ -19,7 +19,6 @@ class _Groups:
     """The renewal groups of the leases that have the same endpoints and term."""
 
     def __init__(self, term: float) -> None:
-        self.began = Stopwatch()
         self.phase = random.uniform(0, term)
         self.leases = 0  # including those without a group
         self.sizes = [0] * GROUPS
@@ -38,8 +37,11 @@ class Cadence:
         self.batch_wait_ms = 0  # of the next renewal
         self.interval = own_interval(config.term, self._jitter, 0)  # from the last renewal
 
-    def plan(self, age: float) -> None:
-        """Plan the next renewal after a successful one, which was sent `age` seconds ago."""
+    def plan(self, sent: float) -> None:
+        """Plan the next renewal after a successful one.
+
+        `sent` is from time.monotonic(). That can stop during suspend, which only moves the phase.
+        """
         term = self._config.term
         if self._config.local or not batch_wait_ms(term):
             return
@@ -58,8 +60,7 @@ class Cadence:
             if self._group is None:
                 self._group = next(i for i, size in enumerate(groups.sizes) if size < GROUP_SIZE)
                 groups.sizes[self._group] += 1
-            sent = groups.began.elapsed() + groups.phase - age
-            self.interval = group_interval(term, self._group, sent)
+            self.interval = group_interval(term, self._group, sent + groups.phase)
 
     def failed(self, error: ElectionError) -> bool:
         """Dissolve the groups after a rate limit. Return whether their bursts explain the error."""
