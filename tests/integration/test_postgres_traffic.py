@@ -160,6 +160,22 @@ def test_a_waiting_candidate_keeps_the_version_of_its_row(clock, primary, on, pr
     assert row()[0] == version
 
 
+def test_a_repeated_report_of_a_candidate_shares_the_commit_of_a_renewal(clock, primary, on, prefix):  # noqa: F811
+    def commits():
+        return primary.sql(f"SELECT count(*), count(DISTINCT xmin::text) FROM election.{prefix}_records WHERE key LIKE '%default/job%'")
+
+    def shares_commit():
+        """On a busy machine, the renewal can be too late."""
+        clock.advance(10)
+        assert not campaign(agent, "job", "b", LONG)[1]["elected"] and extend(agent, "job", "a", LONG)[0] == 200
+        return commits() == "2|1"
+
+    agent = on(primary.url()).start()
+    assert campaign(agent, "job", "a", LONG)[1]["elected"] and not campaign(agent, "job", "b", LONG)[1]["elected"]
+    wait_for(lambda: commits() == "2|2", "the first report")
+    wait_for(shares_commit, "one commit for both rows")
+
+
 def test_the_standby_state_and_a_read_only_store_use_notifications(primary, on, tap):  # noqa: F811
     wires = tap(primary), tap(primary)
     writer, agent, monitor = on(primary.url()).start(), on(wires[0].url).start(), on(wires[1].url).as_monitor().start()

@@ -187,7 +187,8 @@ void pg_share_candidate(struct cas_store *cas, const struct cas_candidate *candi
 {
     struct postgres *pg = postgres_of(&cas->store);
     if (pg->n_queued < QUEUED_MAX) {
-        struct pg_op *op = pg_op_queue(pg, PG_PUT, false);
+        bool may_wait = candidate->is_repeated && !cas->closing;
+        struct pg_op *op = may_wait ? pg_op_defer(pg, PG_PUT) : pg_op_queue(pg, PG_PUT, false);
         pg_key_prefix(WAITING_SPACE, candidate->kind, candidate->election, &op->key);
         pg_escape(&op->key, candidate->name);
         buf_format(&op->value, "%d %d", candidate->priority, candidate->term_ms);

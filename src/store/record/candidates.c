@@ -19,6 +19,7 @@
  * however its calls are spaced. electctl considers a candidate live for 25 s.
  */
 #define SHARE_INTERVAL_MS (STORE_NOTE_MS - 1000)
+#define SHARE_GAP_MAX_MS  (2 * STORE_NOTE_MS)
 
 /*
  * Reports of candidates from other processes arrive with a delay. Each report is treated as this much older
@@ -73,8 +74,10 @@ static bool share_if_due(struct cas_entry *entry, const struct cas_candidate *ca
         (recent->shared.us != 0 && mono_before(now, mono_add_ms(recent->shared, SHARE_INTERVAL_MS)))) {
         return false;
     }
+    struct cas_candidate report = *candidate;
+    report.is_repeated = recent->shared.us != 0 && mono_before(now, mono_add_ms(recent->shared, SHARE_GAP_MAX_MS));
     recent->shared = now;
-    store->backend->share_candidate(store, candidate);
+    store->backend->share_candidate(store, &report);
     return true;
 }
 
