@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	handovers = 60
+	handovers = 300
 	// A multiple of the renewal interval spreads the renewals evenly. A faster start can saturate this process.
 	fleetRampUp = 2 * term / 3
 )
