@@ -92,6 +92,9 @@ def parse_options() -> argparse.Namespace:
         help="the most leaders that run together, except on tls* (default: %(default)s, for two cores)",
     )
     parser.add_argument(
+        "--settle", type=float, default=0, metavar="SECONDS", help="let each leader lead this much longer beforehand"
+    )
+    parser.add_argument(
         "--tls-leaders", type=int, default=140, metavar="LEADERS", help="all leaders on tls* (default: %(default)s)"
     )
     parser.add_argument(
@@ -210,7 +213,7 @@ def compare(options: argparse.Namespace) -> bool:
         use_group(options.tls_group, directory)
         deployment = Deployment(directory, stack, options.tls_cores)
         leaders = stack.enter_context(contextlib.closing(Leaders(deployment, options.term)))
-        rounds = Rounds(deployment, leaders, builds, options.at_once)
+        rounds = Rounds(deployment, leaders, builds, options.at_once, options.settle)
         results = sweep(rounds, options)
         print_tables(results, options)
         sizes = Sizes(usual=REPEATED_LEADERS, share=REPEATED_LEADERS, secure=options.tls_leaders)

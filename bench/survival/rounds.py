@@ -78,9 +78,12 @@ def tally(elected: Sequence[Entry], survivors: Sequence[Entry], trial: Trial, si
 
 
 class Rounds:
-    def __init__(self, deployment: Deployment, leaders: Leaders, builds: tuple[Build, Build], at_once: int) -> None:
+    def __init__(
+        self, deployment: Deployment, leaders: Leaders, builds: tuple[Build, Build], at_once: int, settle_s: float
+    ) -> None:
         self.deployment, self.leaders, self.builds, self.at_once = deployment, leaders, builds, at_once
         self.term, self.began = leaders.term, time.monotonic()
+        self.settle_s = settle_s
 
     def measure(self, trials: Iterable[Trial], sizes: Sizes) -> Results:
         clients = list(self.builds[RELEASE].commands)
@@ -152,7 +155,7 @@ class Rounds:
 
     def start_processes(self, round_: Round, balancer: Balancer) -> list[Entry]:
         """Returns the leaders in the order in which they campaign."""
-        settle_s = SETTLE_S if round_.fault is Fault.AGENT else 0
+        settle_s = max(self.settle_s, SETTLE_S if round_.fault is Fault.AGENT else 0)
         entries = []
         for trial, slot in itertools.product(round_.trials, range(round_.count)):
             head_start_s = settle_s + head_start(trial.client, self.term, position=slot / round_.count)

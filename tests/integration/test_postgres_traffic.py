@@ -131,6 +131,18 @@ def test_a_repeated_renewal_and_a_read_do_not_transfer_the_row(primary, on, pref
         assert wire.count("election/default/job") == 0
 
 
+@pytest.mark.parametrize("edit", ["value::jsonb::text", "'junk'", "replace(value, '\"leader\":\"a', '\"leader\":\"b')"])
+def test_a_renewal_replaces_a_value_that_was_edited(primary, on, prefix, edit):  # noqa: F811
+    agent = on(primary.url()).start()
+    token = campaign(agent, "job", "a", LONG)[1]["token"]
+    for _ in range(3):
+        assert extend(agent, "job", "a", LONG, token=token)[0] == 200
+    primary.sql(f"UPDATE election.{prefix}_records SET value = {edit} WHERE key = 'election/default/job'")
+    assert extend(agent, "job", "a", LONG, token=token)[0] == 200
+    row = stored(primary, prefix)
+    assert (row["leader"], row["token"]) == ("a", int(token))
+
+
 def test_a_read_finds_a_change_that_the_feed_has_not_delivered(primary, on, prefix, tap):  # noqa: F811
     def read():
         status, body = reader.json("GET", "/election/default/job")

@@ -75,7 +75,8 @@ static bool share_if_due(struct cas_entry *entry, const struct cas_candidate *ca
         return false;
     }
     struct cas_candidate report = *candidate;
-    report.is_repeated = recent->shared.us != 0 && mono_before(now, mono_add_ms(recent->shared, SHARE_GAP_MAX_MS));
+    report.is_repeated =
+        recent->shared.us != 0 && mono_before(now, mono_add_ms(recent->shared, SHARE_GAP_MAX_MS));
     recent->shared = now;
     store->backend->share_candidate(store, &report);
     return true;

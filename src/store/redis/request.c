@@ -27,8 +27,8 @@ struct redis_request {
     struct redis_worker *worker;
     struct redis_group *group;
     size_t next_step;
-    struct redis_request *next; /* the next request in worker->deferred */
-    uint32_t changes;           /* for last_reads_put() */
+    struct redis_request *next;          /* the next request in worker->deferred */
+    uint32_t changes;                    /* for last_reads_put() */
     struct election_request *subrequest; /* a read or a resignation; NULL until one is needed */
 
     /* The remaining fields are used only to enforce the election's lock_delay. */

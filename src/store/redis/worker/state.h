@@ -219,7 +219,7 @@ struct redis_store {
      * for it.
      */
     atomic_bool subscribed;
-    atomic_bool polls_only; /* pub/sub does not work, although the store does */
+    atomic_bool polls_only;        /* pub/sub does not work, although the store does */
     _Atomic uint32_t changes[256]; /* leader changes, counted by the election's hash (last_reads.h) */
 
     unsigned n_workers;

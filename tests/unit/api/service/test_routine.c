@@ -170,10 +170,30 @@ static void a_quiet_agent_gathers_renewals_from_the_first(void **state)
         fixture_advance_ms(fx, 100);
         renew_within(fx, 250, NULL);
         renew_within(fx, 50, NULL);
+        renew_within(fx, 50, NULL);
         assert_int_equal(wait_for_store_ms(fx), 50);
-        assert_int_equal(fail_pending(fx), 1);
+        assert_int_equal(fail_pending(fx), 2);
         assert_int_equal(wait_for_store_ms(fx), 100);
         assert_int_equal(fail_pending(fx), 2);
+    }
+}
+
+static void a_quiet_agent_stops_waiting_for_a_single_leader(void **state)
+{
+    static const struct {
+        size_t renewals;
+        size_t immediate;
+    } bursts[] = {{1, 0}, {1, 1}, {1, 1}, {3, 1}, {3, 0}, {1, 0}, {1, 1}};
+    struct fixture *fx = *state;
+    restart(fx, true, true);
+    for (size_t i = 0; i < sizeof bursts / sizeof bursts[0]; i++) {
+        for (size_t n = 0; n < bursts[i].renewals; n++) {
+            renew_within(fx, 250, NULL);
+        }
+        assert_int_equal(fail_pending(fx), bursts[i].immediate);
+        fixture_advance_ms(fx, 250);
+        assert_int_equal(fail_pending(fx), bursts[i].renewals - bursts[i].immediate);
+        fixture_advance_ms(fx, 4500);
     }
 }
 
@@ -187,7 +207,8 @@ static void an_invalid_batch_wait_is_rejected(void **state)
         {HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":15000,\"batch_wait\":251}"},
         {HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":15000,\"batch_wait\":-1}"},
         {HTTP_METHOD_POST, "/election/e", "{\"candidate\":\"a\",\"term\":15000,\"batch_wait\":251}"},
-        {HTTP_METHOD_POST, "/groups/default/g", "{\"member\":\"a\",\"shards\":2,\"term\":15000,\"batch_wait\":251}"},
+        {HTTP_METHOD_POST, "/groups/default/g",
+         "{\"member\":\"a\",\"shards\":2,\"term\":15000,\"batch_wait\":251}"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct fake_exchange *call = rest_call(*state, rows[i].method, rows[i].path, rows[i].body);
@@ -404,6 +425,7 @@ int main(void)
         TEST(only_a_routine_renewal_at_a_busy_agent_waits),
         TEST(batch_wait_limits_the_wait),
         TEST(a_quiet_agent_gathers_renewals_from_the_first),
+        TEST(a_quiet_agent_stops_waiting_for_a_single_leader),
         TEST(an_invalid_batch_wait_is_rejected),
         TEST(a_membership_waits_within_its_long_poll),
         TEST(a_change_ends_the_wait_of_a_membership),
