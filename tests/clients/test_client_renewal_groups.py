@@ -5,10 +5,11 @@ fields, and count commits, because the times of single requests vary on a busy m
 """
 import collections
 import contextlib
+import threading
 
 import pytest
 
-from fault_proxy import FaultProxy, forward, replace
+from fault_proxy import FaultProxy, disconnect, forward, replace
 from harness.agent import Agent
 from harness.postgres import Postgres
 from harness.program import wait_for
@@ -25,14 +26,16 @@ Member = collections.namedtuple("Member", "worker group proxy server")
 
 
 @pytest.fixture
-def member(variant, tmp_path):
+def member(variant, tmp_path, request):
+    """The proxy counts as a private agent, at which a group forms at once, unless the test has the parameter `shared`."""
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(Postgres(autovacuum="off")).start()
         agent = Agent(tmp_path, DRIVER=None, STORE=server.url())
         stack.callback(agent.stop)
         proxy = FaultProxy(agent.start())
         stack.callback(proxy.kill)
-        group = stack.enter_context(Group([proxy.url], count=SHARDS, term=TERM, tick=1000))
+        env = {} if getattr(request, "param", None) == "shared" else {"ELECTION_PRIVATE_ENDPOINT": proxy.url}
+        group = stack.enter_context(Group([proxy.url], env, count=SHARDS, term=TERM, tick=1000))
         worker = group.worker(variant).join()
         wait_for(lambda: group.balance([worker]), "all shards", PATIENCE_S)
         yield Member(worker, group, proxy, server)
@@ -76,3 +79,26 @@ def test_a_rate_limit_dissolves_the_group(member, rejection, is_logged):
     wait_for(lambda: len(member.proxy.requests) > count + 2 * SHARDS, "further renewals", PATIENCE_S)
     assert not any("batch_wait" in body for body in last_requests(member.proxy))
     assert (WARNING in member.worker.output) == is_logged
+
+
+@pytest.mark.parametrize("member", ["shared"], indirect=True)
+def test_a_limit_on_connections_dissolves_the_group(member):
+    places = threading.Semaphore(2)
+
+    def limit(exchange):
+        if exchange.command != "PATCH" or b"batch_wait" not in exchange.body:
+            forward(exchange)
+        elif places.acquire(blocking=False):
+            try:
+                forward(exchange)
+            finally:
+                places.release()
+        else:
+            disconnect(exchange)
+
+    def has_stopped_waiting():
+        return not any("batch_wait" in each.body for each in list(member.proxy.requests)[-3 * SHARDS:])
+
+    wait_for(lambda: not has_stopped_waiting(), "a renewal with batch_wait", PATIENCE_S)
+    member.proxy.default = limit
+    wait_for(has_stopped_waiting, "separate renewals", PATIENCE_S)

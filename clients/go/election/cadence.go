@@ -44,7 +44,7 @@ type groupSet struct {
 	key       groupKey
 	phase     time.Duration
 	leases    int // including those without a group
-	sizes     [maxGroups]int
+	groups    []renewalGroup
 	dissolved stopwatch // nil until a rate limit has been reached
 }
 
@@ -52,6 +52,7 @@ const (
 	noGroup = -1
 	// With a longer term, a group's idle connections can close between renewals.
 	maxGroupTerm = 80 * time.Second
+	slowRenewal  = 200 * time.Millisecond // beyond its wait, and before its first copy
 )
 
 // A cadence decides when one lease is renewed next. One goroutine uses it at a time.
@@ -80,7 +81,7 @@ func (c *cadence) now() time.Duration {
 }
 
 // plan schedules the next renewal after a successful one, which was sent at this result of now.
-func (c *cadence) plan(sent time.Duration) {
+func (c *cadence) plan(sent time.Duration, isPrivate bool) {
 	term := c.client.opts.Term
 	if c.client.opts.isLocal() || batchWaitFor(term) == 0 {
 		return
@@ -90,23 +91,41 @@ func (c *cadence) plan(sent time.Duration) {
 	if c.set == nil {
 		c.joinSet()
 	}
-	switch set := c.set; {
-	case set.dissolved != nil || set.leases > maxGroups*groupSize:
+	set := c.set
+	if set.dissolved != nil || set.leases > maxGroups*groupSize {
 		c.interval = ownInterval(term, c.jitter, 0)
-		if c.batchWait > 0 { // one early renewal ends the group's bursts
+		if c.batchWait > 0 && c.group != noGroup { // one early renewal ends the group's bursts
 			c.interval = scale(c.interval, c.registry.random())
 		}
 		c.batchWait = 0
-	case set.leases == 1 || term > maxGroupTerm:
-		c.batchWait = batchWaitFor(term)
-		c.interval = ownInterval(term, c.jitter, c.batchWait)
-	default:
-		if c.group == noGroup {
-			c.group = slices.IndexFunc(set.sizes[:], func(size int) bool { return size < groupSize })
-			set.sizes[c.group]++
+		return
+	}
+	c.batchWait = batchWaitFor(term)
+	mayGroup := set.leases > 1 && term <= maxGroupTerm
+	if mayGroup && c.group == noGroup {
+		free := slices.IndexFunc(set.groups, func(g renewalGroup) bool { return g.size < groupSize })
+		if isPrivate || set.groups[free].admits(sent) {
+			c.group = free
+			set.groups[free].size++
 		}
-		c.batchWait = batchWaitFor(term)
+	}
+	if mayGroup && c.group != noGroup {
 		c.interval = groupInterval(term, c.group, sent+set.phase)
+	} else {
+		c.interval = ownInterval(term, c.jitter, c.batchWait)
+	}
+}
+
+// report dissolves the groups if the renewals at a shared agent show that they exceed a limit.
+func (c *cadence) report(sent time.Duration, succeeded bool) {
+	if c.group == noGroup || c.batchWait == 0 {
+		return
+	}
+	isQuick := c.now()-sent < c.batchWait+slowRenewal
+	c.registry.mu.Lock()
+	defer c.registry.mu.Unlock()
+	if c.set.groups[c.group].exceedsLimit(sent, succeeded && isQuick) && c.set.dissolved == nil {
+		c.set.dissolved = c.registry.clock.start()
 	}
 }
 
@@ -117,7 +136,8 @@ func (c *cadence) joinSet() {
 		r.sets = map[groupKey]*groupSet{}
 	}
 	if r.sets[key] == nil {
-		r.sets[key] = &groupSet{key: key, phase: scale(key.term, r.random())}
+		groups := slices.Repeat([]renewalGroup{newRenewalGroup(key.term)}, maxGroups)
+		r.sets[key] = &groupSet{key: key, phase: scale(key.term, r.random()), groups: groups}
 	}
 	c.set = r.sets[key]
 	c.set.leases++
@@ -144,7 +164,7 @@ func (c *cadence) close() {
 	c.registry.mu.Lock()
 	defer c.registry.mu.Unlock()
 	if c.group != noGroup {
-		c.set.sizes[c.group]--
+		c.set.groups[c.group].size--
 	}
 	if c.set.leases--; c.set.leases == 0 {
 		delete(c.registry.sets, c.set.key)

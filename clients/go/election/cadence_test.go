@@ -58,7 +58,7 @@ func (r *cadenceRig) start(count int, opts Options) []*cadence {
 
 func planAll(leases []*cadence) {
 	for _, lease := range leases {
-		lease.plan(0)
+		lease.plan(0, true)
 	}
 }
 
@@ -109,9 +109,9 @@ func TestMembersMeetAtOneInstant(t *testing.T) {
 	r := newCadenceRig(t)
 	leases := r.start(2, Options{})
 	r.now += leases[0].interval + longBatchWait
-	leases[0].plan(r.now - longBatchWait)
+	leases[0].plan(r.now - longBatchWait, true)
 	r.now += time.Second
-	leases[1].plan(r.now)
+	leases[1].plan(r.now, true)
 	if got, want := leases[1].interval, groupPeriod-longBatchWait-time.Second; leases[0].interval != groupPeriod || got != want {
 		t.Errorf("got %v and %v, want %v and %v", leases[0].interval, got, groupPeriod, want)
 	}
@@ -204,6 +204,52 @@ func TestRateLimitDissolvesGroups(t *testing.T) {
 	}
 }
 
+func TestGroupAtSharedAgentGrowsSlowlyAndEndsAtLimit(t *testing.T) {
+	r := newCadenceRig(t)
+	var leases []*cadence
+	for range 6 {
+		leases = append(leases, r.newLease(Options{}))
+	}
+	renewAll := func(burst time.Duration) {
+		r.now = burst*groupPeriod + longBatchWait
+		for _, lease := range leases {
+			lease.plan(burst*groupPeriod, false)
+		}
+	}
+	renewAll(0)
+	renewAll(1)
+	wantGroups(t, leases, 1, 1, 1, 3)
+	for _, burst := range []time.Duration{2, 3} {
+		renewAll(burst)
+		wantPlans(t, leases, longBatchWait, 0, groupPeriod)
+		leases[1].report(burst*groupPeriod, true)
+		r.now += longBatchWait
+		leases[2].report(burst*groupPeriod, true)
+	}
+	renewAll(4)
+	wantPlans(t, leases, 0, 0, longestInterval)
+}
+
+func TestBurstsOfGroup(t *testing.T) {
+	type step struct {
+		Sent             time.Duration
+		Admits           *bool
+		Healthy, Exceeds bool
+	}
+	type table struct {
+		Bursts map[string]struct{ Steps []step }
+	}
+	for name, row := range nonEmpty(t, fromJSON[table](vectors("routine.json")).Bursts) {
+		group := newRenewalGroup(15 * time.Second)
+		for i, s := range row.Steps {
+			sent := s.Sent * time.Millisecond
+			if s.Admits != nil && group.admits(sent) != *s.Admits || s.Admits == nil && group.exceedsLimit(sent, s.Healthy) != s.Exceeds {
+				t.Errorf("%s: wrong result in step %d", name, i)
+			}
+		}
+	}
+}
+
 func TestFormerMembersRenewEarlyOnce(t *testing.T) {
 	leases := newCadenceRig(t).start(48, Options{})
 	leases[0].failed(responseError(429, ""))
@@ -232,9 +278,9 @@ func TestLeasesJoinAndLeaveConcurrently(t *testing.T) {
 	for range 2 * maxGroups * groupSize {
 		lease := r.newLease(Options{})
 		goroutines.Go(func() {
-			lease.plan(0)
+			lease.plan(0, true)
 			lease.failed(responseError(429, ""))
-			lease.plan(0)
+			lease.plan(0, true)
 			lease.close()
 		})
 	}

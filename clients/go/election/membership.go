@@ -105,7 +105,7 @@ func (m *membership) assign(ctx context.Context) (reply, error) {
 	if m.last.Slot != "" {
 		body["slot"], body["token"], body["version"] = m.last.Slot, m.last.Token, m.last.Version
 		wait, margin = min(m.opts.Term/3, maxWait), min(max(m.opts.Term/6, 2*time.Second), maxWaitMargin)
-		m.cadence.plan(m.cadence.now())
+		m.cadence.plan(m.cadence.now(), m.client.isPrivate())
 		if m.cadence.batchWait > 0 { // the next call renews the slot when this one has ended
 			wait = min(wait, m.cadence.interval.Round(time.Millisecond))
 		}

@@ -32,7 +32,7 @@ def start(monkeypatch):
             config = Election("job", endpoints=endpoints, term=term)._config
             leases = [stack.enter_context(closing(Cadence(config))) for _ in range(count)]
             for lease in 2 * leases:
-                lease.plan(0)
+                lease.plan(0, is_private=True)
             return leases
 
         yield start
@@ -92,7 +92,7 @@ def test_more_leases_than_the_groups_can_hold_do_not_wait(start):
     assert not any(lease.batch_wait_ms for lease in leases)
     leases.pop().close()
     for lease in leases:
-        lease.plan(0)
+        lease.plan(0, is_private=True)
     assert group_sizes(leases) == 16 * [24]
 
 
@@ -113,19 +113,41 @@ def test_a_rate_limit_dissolves_the_groups(start, count, status, body, dissolves
     leases = start(count)
     assert leases[0].failed(rejection(status, body)) == is_quiet
     for lease in leases:
-        lease.plan(0)
+        lease.plan(0, is_private=True)
     assert group_sizes(leases) == (count * [1] if dissolves else [count])
     assert {lease.batch_wait_ms for lease in leases + start(1)} == {0 if dissolves else 250}
+
+
+def test_a_group_at_a_shared_agent_grows_slowly_and_ends_at_a_limit(start, monkeypatch):
+    def renew_all(sent):
+        monkeypatch.setattr(_cadence.time, "monotonic", lambda: sent + 0.25)
+        for lease in leases:
+            lease.plan(sent, is_private=False)
+
+    config = Election("job", endpoints="http://shared")._config
+    with ExitStack() as stack:
+        leases = [stack.enter_context(closing(Cadence(config))) for _ in range(6)]
+        for burst in range(2):
+            renew_all(burst * PERIOD)
+        assert group_sizes(leases) == [1, 1, 1, 3]
+        for burst in range(2, 4):
+            renew_all(burst * PERIOD)
+            assert all(lease.batch_wait_ms for lease in leases)
+            leases[1].report(burst * PERIOD, succeeded=True)
+            monkeypatch.setattr(_cadence.time, "monotonic", lambda at=burst: at * PERIOD + 0.5)
+            leases[2].report(burst * PERIOD, succeeded=True)
+        renew_all(4 * PERIOD)
+        assert not any(lease.batch_wait_ms for lease in leases)
 
 
 def test_former_members_renew_early_once(start):
     leases = start(48)
     leases[0].failed(rejection(429))
     for lease in leases:
-        lease.plan(0)
+        lease.plan(0, is_private=True)
     assert min(lease.interval for lease in leases) < PERIOD / 2
     for lease in leases:
-        lease.plan(0)
+        lease.plan(0, is_private=True)
     assert all(4.5 <= lease.interval <= 4.95 for lease in leases)
 
 

@@ -2,10 +2,12 @@
 import { possibleRateLimits, rateLimits } from './errors.js'
 import type { Config } from './options.js'
 import { batchWaitMs, GROUP_SIZE, groupIntervalMs, GROUPS, ownIntervalMs } from './pacing.js'
+import { RenewalGroup } from './renewal-group.js'
 import { between, startStopwatch, type Stopwatch } from './timing.js'
 
 // With a longer term, a group's idle connections can close between renewals.
 const MAX_GROUP_TERM_MS = 80_000
+const SLOW_MS = 200 // beyond the wait of a renewal, and before its first copy
 
 /** The renewal groups of the leases that have the same endpoints and term. */
 interface Groups {
@@ -13,7 +15,7 @@ interface Groups {
   phaseMs: number
   /** Including those without a group. */
   leases: number
-  sizes: number[]
+  each: RenewalGroup[]
   dissolved?: Stopwatch
 }
 
@@ -39,26 +41,40 @@ export class Cadence {
    *
    * @param sentAt By `performance.now()`. That can stop during suspend, which only moves the phase.
    */
-  plan(sentAt: number): void {
+  plan(sentAt: number, isPrivate: boolean): void {
     const { termMs, local } = this.config
     if (local || !batchWaitMs(termMs)) return
     const groups = (this.#groups ??= this.#join())
     if (groups.dissolved || groups.leases > GROUPS * GROUP_SIZE) {
       this.intervalMs = ownIntervalMs(termMs, this.#jitter, 0)
-      if (this.batchWaitMs) this.intervalMs *= Math.random() // one early renewal ends the bursts
+      // One early renewal ends the group's bursts.
+      if (this.batchWaitMs && this.#group !== undefined) this.intervalMs *= Math.random()
       this.batchWaitMs = 0
       return
     }
     this.batchWaitMs = batchWaitMs(termMs)
-    if (groups.leases === 1 || termMs > MAX_GROUP_TERM_MS) {
-      this.intervalMs = ownIntervalMs(termMs, this.#jitter, this.batchWaitMs)
-      return
+    const mayGroup = groups.leases > 1 && termMs <= MAX_GROUP_TERM_MS
+    if (mayGroup && this.#group === undefined) {
+      const free = groups.each.findIndex((group) => group.size < GROUP_SIZE)
+      if (isPrivate || groups.each[free].admits(sentAt)) {
+        this.#group = free
+        groups.each[free].size++
+      }
     }
-    if (this.#group === undefined) {
-      this.#group = groups.sizes.findIndex((size) => size < GROUP_SIZE)
-      groups.sizes[this.#group]++
+    this.intervalMs =
+      mayGroup && this.#group !== undefined
+        ? groupIntervalMs(termMs, this.#group, sentAt + groups.phaseMs)
+        : ownIntervalMs(termMs, this.#jitter, this.batchWaitMs)
+  }
+
+  /** Dissolves the groups if the renewals at a shared agent show that they exceed a limit. */
+  report(sentAt: number, succeeded: boolean): void {
+    const groups = this.#groups
+    if (!groups || this.#group === undefined || !this.batchWaitMs) return
+    const isQuick = performance.now() - sentAt < this.batchWaitMs + SLOW_MS
+    if (groups.each[this.#group].exceedsLimit(sentAt, succeeded && isQuick)) {
+      groups.dissolved ??= startStopwatch()
     }
-    this.intervalMs = groupIntervalMs(termMs, this.#group, sentAt + groups.phaseMs)
   }
 
   /** Dissolves the groups after a rate limit. Returns whether their bursts explain the error. */
@@ -73,7 +89,7 @@ export class Cadence {
   close(): void {
     const groups = this.#groups
     if (!groups) return
-    if (this.#group !== undefined) groups.sizes[this.#group]--
+    if (this.#group !== undefined) groups.each[this.#group].size--
     if (--groups.leases === 0) groupsByKey.delete(groups.key)
     this.#groups = this.#group = undefined
   }
@@ -85,7 +101,7 @@ export class Cadence {
       key,
       phaseMs: between(0, termMs),
       leases: 0,
-      sizes: new Array<number>(GROUPS).fill(0),
+      each: Array.from({ length: GROUPS }, () => new RenewalGroup(termMs)),
     }
     groupsByKey.set(key, groups)
     groups.leases++

@@ -5,7 +5,7 @@ import { Client } from './client.js'
 import { ConfigError, isRejection, messageOf, NotLeaderError } from './errors.js'
 import { Monitor } from './monitor.js'
 import type { Config } from './options.js'
-import { isHealthy } from './pacing.js'
+import { isHealthy, isPrivateAgent } from './pacing.js'
 import type { Reply } from './reply.js'
 import { resign } from './resignation.js'
 import {
@@ -129,7 +129,7 @@ export class Membership {
   #planWait(): number {
     const cadence = this.#cadence
     const longestMs = Math.min(Math.floor(this.group.config.termMs / 3), MAX_WAIT_MS)
-    cadence.plan(performance.now())
+    cadence.plan(performance.now(), isPrivateAgent(this.group.config.endpoints))
     return cadence.batchWaitMs ? Math.min(longestMs, Math.ceil(cadence.intervalMs)) : longestMs
   }
 

@@ -34,7 +34,7 @@ function test(title, body) {
 }
 
 function renew(leases) {
-  for (const lease of leases) lease.plan(0)
+  for (const lease of leases) lease.plan(0, true)
 }
 
 function rejection(status, text = '') {
@@ -130,6 +130,28 @@ for (const [count, status, text, dissolves, isQuiet] of [
     assert.deepEqual(waits([...leases, ...start(1)]), [dissolves ? 0 : 250])
   })
 }
+
+test('a group at a shared agent grows slowly, and ends at a limit', ({ clock }) => {
+  const config = resolveOptions('job', { endpoints: 'http://shared' })
+  const leases = Array.from({ length: 6 }, () => new Cadence(config))
+  const renewAll = (burst) => {
+    clock.monotonic = burst * PERIOD_MS + 250
+    for (const lease of leases) lease.plan(burst * PERIOD_MS, false)
+  }
+  renewAll(0)
+  renewAll(1)
+  assert.deepEqual(groupSizes(leases), [1, 1, 1, 3])
+  for (const burst of [2, 3]) {
+    renewAll(burst)
+    assert.deepEqual(waits(leases), [250])
+    leases[1].report(burst * PERIOD_MS, true)
+    clock.monotonic += 250
+    leases[2].report(burst * PERIOD_MS, true)
+  }
+  renewAll(4)
+  assert.deepEqual(waits(leases), [0])
+  for (const lease of leases) lease.close()
+})
 
 test('former members renew early once', ({ start }) => {
   const leases = start(48)

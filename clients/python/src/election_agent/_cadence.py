@@ -5,14 +5,17 @@ from __future__ import annotations
 import os
 import random
 import threading
+import time
 from collections.abc import Hashable
 
 from ._config import Config
 from ._errors import ElectionError, UnavailableError
 from ._pacing import GROUP_SIZE, GROUPS, batch_wait_ms, group_interval, own_interval
+from ._renewal_group import RenewalGroup
 from ._timing import Stopwatch
 
 _MAX_GROUP_TERM = 80  # with a longer one, a group's idle connections can close between renewals
+_SLOW = 0.2  # beyond the wait of a renewal, and before its first copy
 
 
 class _Groups:
@@ -21,7 +24,7 @@ class _Groups:
     def __init__(self, term: float) -> None:
         self.phase = random.uniform(0, term)
         self.leases = 0  # including those without a group
-        self.sizes = [0] * GROUPS
+        self.each = [RenewalGroup(term) for _ in range(GROUPS)]
         self.dissolved: Stopwatch | None = None
 
 
@@ -37,7 +40,7 @@ class Cadence:
         self.batch_wait_ms = 0  # of the next renewal
         self.interval = own_interval(config.term, self._jitter, 0)  # from the last renewal
 
-    def plan(self, sent: float) -> None:
+    def plan(self, sent: float, is_private: bool) -> None:
         """Plan the next renewal after a successful one.
 
         `sent` is from time.monotonic(). That can stop during suspend, which only moves the phase.
@@ -49,18 +52,30 @@ class Cadence:
             groups = self._groups or self._join()
             if groups.dissolved or groups.leases > GROUPS * GROUP_SIZE:
                 self.interval = own_interval(term, self._jitter, 0)
-                if self.batch_wait_ms:  # one early renewal ends the group's bursts
+                if self.batch_wait_ms and self._group is not None:  # this ends the bursts
                     self.interval *= random.random()
                 self.batch_wait_ms = 0
                 return
             self.batch_wait_ms = batch_wait_ms(term)
-            if groups.leases == 1 or term > _MAX_GROUP_TERM:
+            may_group = groups.leases > 1 and term <= _MAX_GROUP_TERM
+            if may_group and self._group is None:
+                free = next(i for i, group in enumerate(groups.each) if group.size < GROUP_SIZE)
+                if is_private or groups.each[free].admits(sent):
+                    self._group = free
+                    groups.each[free].size += 1
+            if may_group and self._group is not None:
+                self.interval = group_interval(term, self._group, sent + groups.phase)
+            else:
                 self.interval = own_interval(term, self._jitter, self.batch_wait_ms)
-                return
-            if self._group is None:
-                self._group = next(i for i, size in enumerate(groups.sizes) if size < GROUP_SIZE)
-                groups.sizes[self._group] += 1
-            self.interval = group_interval(term, self._group, sent + groups.phase)
+
+    def report(self, sent: float, *, succeeded: bool) -> None:
+        """Dissolve the groups if the renewals at a shared agent show that they exceed a limit."""
+        if not (groups := self._groups) or self._group is None or not self.batch_wait_ms:
+            return
+        is_quick = time.monotonic() - sent < self.batch_wait_ms / 1000 + _SLOW
+        with _lock:
+            if groups.each[self._group].exceeds_limit(sent, succeeded and is_quick):
+                groups.dissolved = groups.dissolved or Stopwatch()
 
     def failed(self, error: ElectionError) -> bool:
         """Dissolve the groups after a rate limit. Return whether their bursts explain the error."""
@@ -79,7 +94,7 @@ class Cadence:
                 self._groups = None
                 groups.leases -= 1
                 if self._group is not None:
-                    groups.sizes[self._group] -= 1
+                    groups.each[self._group].size -= 1
                 if not groups.leases and _all.get(self._key) is groups:
                     del _all[self._key]
 

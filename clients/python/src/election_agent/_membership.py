@@ -102,7 +102,7 @@ class Membership(Session):
         if last := self._last:
             body.update(slot=last.slot, token=last.token, version=last.version)
             wait_ms = min(config.term_ms // 3, _MAX_WAIT_MS)
-            self._cadence.plan(time.monotonic())
+            self._cadence.plan(time.monotonic(), self.is_private)
             if self._cadence.batch_wait_ms:  # the next call renews the slot when this one has ended
                 wait_ms = min(wait_ms, math.ceil(self._cadence.interval * 1000))
             margin = min(max(config.term / 6, _MIN_MARGIN), _MAX_MARGIN)

@@ -4,6 +4,7 @@ import static java.util.stream.Collectors.joining;
 
 import electionagent.client.Clocks.Stopwatch;
 import electionagent.client.UnavailableException.RateLimit;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.ThreadLocalRandom;
@@ -19,6 +20,7 @@ final class Cadence implements AutoCloseable {
   // The JDK closes an idle connection after 29 to 30 s. With a longer period, every member of a
   // group would need a new connection for every renewal.
   private static final long MAX_GROUP_TERM_MILLIS = 80_000;
+  private static final long SLOW_MILLIS = 200; // beyond a renewal's wait, and before its first copy
   // Also the lock of all groups, which no thread of the application takes.
   private static final Map<String, Groups> ALL = new HashMap<>();
 
@@ -34,22 +36,26 @@ final class Cadence implements AutoCloseable {
   private static final class Groups {
     final String key;
     final long phaseMillis;
-    final int[] sizes = new int[Pacing.GROUPS];
+    final RenewalGroup[] each = new RenewalGroup[Pacing.GROUPS];
     int leases; // including those without a group
     Stopwatch dissolved; // null before a rate limit
 
     Groups(String key, long termMillis) {
       this.key = key;
       phaseMillis = ThreadLocalRandom.current().nextLong(termMillis);
+      Arrays.setAll(each, index -> new RenewalGroup(termMillis));
     }
 
-    /** Returns the first group that had a free place. */
-    int takePlace() {
+    /** Returns the first group that had a free place, or NO_GROUP if it admits no lease now. */
+    int takePlace(long sent, boolean isPrivate) {
       int group = 0;
-      while (sizes[group] == Pacing.GROUP_SIZE) {
+      while (each[group].size == Pacing.GROUP_SIZE) {
         group++;
       }
-      sizes[group]++;
+      if (!isPrivate && !each[group].admits(sent)) {
+        return NO_GROUP;
+      }
+      each[group].size++;
       return group;
     }
   }
@@ -82,7 +88,7 @@ final class Cadence implements AutoCloseable {
   }
 
   /** Plans the next renewal after one that was sent at this time of the monotonic clock. */
-  void plan(long sent) {
+  void plan(long sent, boolean isPrivate) {
     long term = config.termMillis;
     if (config.local || Pacing.batchWaitMillis(term) == 0) {
       return;
@@ -96,16 +102,30 @@ final class Cadence implements AutoCloseable {
         return;
       }
       batchWaitMillis = Pacing.batchWaitMillis(term);
-      if (groups.leases == 1 || term > MAX_GROUP_TERM_MILLIS) {
+      boolean mayGroup = groups.leases > 1 && term <= MAX_GROUP_TERM_MILLIS;
+      if (mayGroup && group == NO_GROUP) {
+        group = groups.takePlace(sent, isPrivate);
+      }
+      if (!mayGroup || group == NO_GROUP) {
         intervalMillis = Pacing.ownIntervalMillis(term, jitter, batchWaitMillis);
         instant = Pacing.NEVER;
         return;
       }
-      if (group == NO_GROUP) {
-        group = groups.takePlace();
-      }
       intervalMillis = Pacing.groupIntervalMillis(term, group, sent + groups.phaseMillis);
       instant = sent + intervalMillis;
+    }
+  }
+
+  /** Dissolves the groups if the renewals at a shared agent show that they exceed a limit. */
+  void report(long sent, boolean succeeded) {
+    if (group == NO_GROUP || batchWaitMillis == 0) {
+      return;
+    }
+    boolean isQuick = config.clocks.monotonicMillis() - sent < batchWaitMillis + SLOW_MILLIS;
+    synchronized (ALL) {
+      if (groups.each[group].exceedsLimit(sent, succeeded && isQuick) && groups.dissolved == null) {
+        groups.dissolved = config.clocks.start();
+      }
     }
   }
 
@@ -141,7 +161,7 @@ final class Cadence implements AutoCloseable {
     }
     synchronized (ALL) {
       if (group != NO_GROUP) {
-        groups.sizes[group]--;
+        groups.each[group].size--;
       }
       if (--groups.leases == 0) {
         ALL.remove(groups.key);
@@ -153,7 +173,7 @@ final class Cadence implements AutoCloseable {
 
   private void planWithoutWait() {
     long interval = Pacing.ownIntervalMillis(config.termMillis, jitter, 0);
-    if (batchWaitMillis > 0) { // one early renewal ends the group's bursts
+    if (batchWaitMillis > 0 && group != NO_GROUP) { // one early renewal ends the group's bursts
       interval = ThreadLocalRandom.current().nextLong(interval);
     }
     intervalMillis = interval;

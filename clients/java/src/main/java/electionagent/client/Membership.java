@@ -124,7 +124,7 @@ final class Membership {
   /** Returns the wait of a call that begins now. The next call renews the slot at its end. */
   private long planWaitMillis() {
     long wait = config.partOfTerm(3, 0, MAX_WAIT_MILLIS);
-    cadence.plan(config.clocks.monotonicMillis());
+    cadence.plan(config.clocks.monotonicMillis(), client.isPrivate());
     return cadence.batchWaitMillis() > 0 ? Math.min(wait, cadence.intervalMillis()) : wait;
   }
 

@@ -133,6 +133,29 @@ final class CadenceTest {
   }
 
   @Test
+  void groupAtSharedAgentGrowsSlowlyAndEndsAtLimit() {
+    Stream.generate(() -> new Cadence(config(ENDPOINTS, TERM))).limit(6).forEach(leases::add);
+    renewAtSharedAgent(0);
+    renewAtSharedAgent(1);
+    assertTrue(groupSizes().size() > 1);
+    for (int burst = 2; burst <= 3; burst++) {
+      renewAtSharedAgent(burst);
+      assertTrue(groupSizes().getLast() >= 5);
+      assertBatchWait(250);
+      leases.get(1).report(burst * PERIOD, true);
+      now += 250;
+      leases.get(2).report(burst * PERIOD, true);
+    }
+    renewAtSharedAgent(4);
+    assertBatchWait(0);
+  }
+
+  @TestFactory
+  Stream<DynamicTest> burstsOfGroup() {
+    return Vectors.load("routine.json").each("bursts", CadenceTest::checkBursts);
+  }
+
+  @Test
   void formerMembersRenewEarlyOnce() {
     start(48).getFirst().failed(rejection(429, ""));
     planAll();
@@ -172,8 +195,8 @@ final class CadenceTest {
   private List<Cadence> start(int count, String endpoints, long term) {
     var started = Stream.generate(() -> new Cadence(config(endpoints, term))).limit(count).toList();
     leases.addAll(started);
-    started.forEach(lease -> lease.plan(now));
-    started.forEach(lease -> lease.plan(now));
+    started.forEach(lease -> lease.plan(now, true));
+    started.forEach(lease -> lease.plan(now, true));
     return started;
   }
 
@@ -186,8 +209,25 @@ final class CadenceTest {
             .clocks(() -> now, () -> now));
   }
 
+  private void renewAtSharedAgent(int burst) {
+    now = burst * PERIOD + 250;
+    leases.forEach(lease -> lease.plan(burst * PERIOD, false));
+  }
+
+  private static void checkBursts(Vectors row) {
+    var group = new RenewalGroup(TERM);
+    for (Vectors step : row.rows("steps")) {
+      long sent = step.number("sent");
+      if (step.has("admits")) {
+        assertEquals(step.flag("admits"), group.admits(sent));
+      } else {
+        assertEquals(step.flag("exceeds"), group.exceedsLimit(sent, step.flag("healthy")));
+      }
+    }
+  }
+
   private void planAll() {
-    leases.forEach(lease -> lease.plan(now));
+    leases.forEach(lease -> lease.plan(now, true));
   }
 
   private List<Long> groupSizes() {

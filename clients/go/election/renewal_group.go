@@ -1,0 +1,46 @@
+package election
+
+import "time"
+
+const (
+	burstLength = 250 * time.Millisecond // renewals that are sent within this time belong to one burst
+	longAgo     = -never / 4
+)
+
+// A renewalGroup finds out whether a shared agent and its proxies bear the bursts of its members.
+// Times are those at which a renewal was sent. testdata/routine.json has the cases.
+type renewalGroup struct {
+	size int
+	step time.Duration // about half of the time between two bursts
+
+	nextAdmission, healthy, unhealthy, mixed time.Duration
+}
+
+func newRenewalGroup(term time.Duration) renewalGroup {
+	return renewalGroup{step: term / 6, nextAdmission: longAgo, healthy: longAgo, unhealthy: -longAgo, mixed: longAgo}
+}
+
+// admits admits at most two leases per burst, so that a limit is exceeded only slightly.
+func (g *renewalGroup) admits(sent time.Duration) bool {
+	if sent < g.nextAdmission {
+		return false
+	}
+	g.nextAdmission = max(g.nextAdmission+g.step, sent)
+	return true
+}
+
+// exceedsLimit records a member's renewal, and reports whether the bursts are too large. A limit affects some
+// members of every burst. An outage affects all members, and the restart of one agent affects one burst.
+func (g *renewalGroup) exceedsLimit(sent time.Duration, isHealthy bool) bool {
+	if isHealthy {
+		g.healthy = sent
+	} else {
+		g.unhealthy = sent
+	}
+	sinceMixed := sent - g.mixed
+	if (g.healthy-g.unhealthy).Abs() >= burstLength || sinceMixed < g.step {
+		return false
+	}
+	g.mixed, g.nextAdmission = sent, sent+3*g.step
+	return sinceMixed < 3*g.step
+}

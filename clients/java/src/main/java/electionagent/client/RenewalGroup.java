@@ -1,0 +1,50 @@
+package electionagent.client;
+
+/**
+ * Finds out whether a shared agent and its proxies bear the bursts of a renewal group. Times are
+ * those at which a renewal was sent, in milliseconds. testdata/routine.json has the cases.
+ */
+final class RenewalGroup {
+  private static final long BURST = 250; // renewals that are sent within this time are one burst
+  private static final long LONG_AGO = Long.MIN_VALUE / 4;
+
+  int size;
+  private final long step; // about half of the time between two bursts
+  private long nextAdmission = LONG_AGO;
+  private long healthy = LONG_AGO;
+  private long unhealthy = -LONG_AGO;
+  private long mixed = LONG_AGO;
+
+  RenewalGroup(long term) {
+    step = term / 6;
+  }
+
+  /** Admits at most two leases per burst, so that a limit is exceeded only slightly. */
+  boolean admits(long sent) {
+    if (sent < nextAdmission) {
+      return false;
+    }
+    nextAdmission = Math.max(nextAdmission + step, sent);
+    return true;
+  }
+
+  /**
+   * Records a member's renewal, and returns whether the bursts are too large. A limit affects some
+   * members of every burst. An outage affects all members, and the restart of one agent affects one
+   * burst.
+   */
+  boolean exceedsLimit(long sent, boolean isHealthy) {
+    if (isHealthy) {
+      healthy = sent;
+    } else {
+      unhealthy = sent;
+    }
+    long sinceMixed = sent - mixed;
+    if (Math.abs(healthy - unhealthy) >= BURST || sinceMixed < step) {
+      return false;
+    }
+    mixed = sent;
+    nextAdmission = sent + 3 * step;
+    return sinceMixed < 3 * step;
+  }
+}

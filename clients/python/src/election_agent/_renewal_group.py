@@ -1,0 +1,40 @@
+"""Finds out whether a shared agent and its proxies bear the bursts of a renewal group."""
+
+from __future__ import annotations
+
+import math
+
+_BURST = 0.25  # renewals that are sent within this time belong to one burst
+
+
+class RenewalGroup:
+    """Times are those at which a renewal was sent. testdata/routine.json has the cases."""
+
+    def __init__(self, term: float) -> None:
+        self.size = 0
+        self._step = term / 6  # about half of the time between two bursts
+        self._next_admission = self._healthy = self._mixed = -math.inf
+        self._unhealthy = math.inf
+
+    def admits(self, sent: float) -> bool:
+        """Admit at most two leases per burst, so that a limit is exceeded only slightly."""
+        if sent < self._next_admission:
+            return False
+        self._next_admission = max(self._next_admission + self._step, sent)
+        return True
+
+    def exceeds_limit(self, sent: float, is_healthy: bool) -> bool:
+        """Record a member's renewal, and return whether the bursts are too large.
+
+        A limit affects some members of every burst. An outage affects all members, and the restart
+        of one agent affects one burst.
+        """
+        if is_healthy:
+            self._healthy = sent
+        else:
+            self._unhealthy = sent
+        since_mixed = sent - self._mixed
+        if abs(self._healthy - self._unhealthy) >= _BURST or since_mixed < self._step:
+            return False
+        self._mixed, self._next_admission = sent, sent + 3 * self._step
+        return since_mixed < 3 * self._step
