@@ -109,7 +109,7 @@ func TestMembersMeetAtOneInstant(t *testing.T) {
 	r := newCadenceRig(t)
 	leases := r.start(2, Options{})
 	r.now += leases[0].interval + longBatchWait
-	leases[0].plan(r.now - longBatchWait, true)
+	leases[0].plan(r.now-longBatchWait, true)
 	r.now += time.Second
 	leases[1].plan(r.now, true)
 	if got, want := leases[1].interval, groupPeriod-longBatchWait-time.Second; leases[0].interval != groupPeriod || got != want {

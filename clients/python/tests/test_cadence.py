@@ -1,4 +1,6 @@
+import time
 from collections import Counter
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
 
 import pytest
@@ -10,25 +12,29 @@ from election_agent._errors import ElectionError
 
 PERIOD = 4.75
 
+Start = Callable[..., list[Cadence]]
+
 
 class FakeStopwatch:
     now = 0.0
 
-    def __init__(self):
+    def __init__(self) -> None:
         self._began = self.now
 
-    def elapsed(self):
+    def elapsed(self) -> float:
         return self.now - self._began
 
 
 @pytest.fixture
-def start(monkeypatch):
+def start(monkeypatch: pytest.MonkeyPatch) -> Iterator[Start]:
     """Returns leases that have all been renewed twice at the same moment."""
     monkeypatch.setattr(_cadence, "Stopwatch", FakeStopwatch)
     monkeypatch.setattr(FakeStopwatch, "now", 0.0)
     with ExitStack() as stack:
 
-        def start(count, endpoints="http://a,http://b", term=15):
+        def start(
+            count: int, endpoints: str = "http://a,http://b", term: float = 15
+        ) -> list[Cadence]:
             config = Election("job", endpoints=endpoints, term=term)._config
             leases = [stack.enter_context(closing(Cadence(config))) for _ in range(count)]
             for lease in 2 * leases:
@@ -39,55 +45,55 @@ def start(monkeypatch):
     assert not _cadence._all
 
 
-def rejection(status, body=b""):
+def rejection(status: int, body: bytes = b"") -> ElectionError:
     with pytest.raises(ElectionError) as raised:
         _decode("http://a", "PATCH", status, body, "")
     return raised.value
 
 
-def group_sizes(leases):
+def group_sizes(leases: list[Cadence]) -> list[int]:
     return sorted(Counter(lease.interval for lease in leases).values())
 
 
-def test_the_first_renewal_does_not_wait():
+def test_the_first_renewal_does_not_wait() -> None:
     lease = Cadence(Election("job", endpoints="http://a")._config)
     assert lease.batch_wait_ms == 0 and 4.5 <= lease.interval <= 4.95
 
 
-def test_a_single_lease_waits_but_is_never_early(start):
+def test_a_single_lease_waits_but_is_never_early(start: Start) -> None:
     [lease] = start(1)
     assert lease.batch_wait_ms == 250 and 4.5 <= lease.interval <= PERIOD
 
 
-def test_groups_have_at_most_24_members(start):
+def test_groups_have_at_most_24_members(start: Start) -> None:
     leases = start(50)
     assert group_sizes(leases) == [2, 24, 24]
     assert all(lease.batch_wait_ms == 250 and lease.interval <= PERIOD for lease in leases)
 
 
-def test_a_new_lease_takes_a_free_place(start):
+def test_a_new_lease_takes_a_free_place(start: Start) -> None:
     leases = start(25)
     leases.pop(1).close()
     assert group_sizes(leases + start(1)) == [1, 24]
 
 
-def test_only_leases_with_the_same_endpoints_and_term_share_a_group(start):
+def test_only_leases_with_the_same_endpoints_and_term_share_a_group(start: Start) -> None:
     leases = start(2) + start(3, "http://b,http://a") + start(2, "http://a") + start(4, term=30)
     assert group_sizes(leases) == [2, 4, 5]
 
 
-def test_short_terms_and_local_elections_form_no_groups(start):
+def test_short_terms_and_local_elections_form_no_groups(start: Start) -> None:
     leases = start(3, term=4.9) + start(3, "local://")
     assert group_sizes(leases) == 6 * [1] and not any(lease.batch_wait_ms for lease in leases)
 
 
-def test_long_terms_wait_but_form_no_groups(start):
+def test_long_terms_wait_but_form_no_groups(start: Start) -> None:
     leases = start(3, term=81)
     assert group_sizes(leases) == 3 * [1] and all(lease.batch_wait_ms == 250 for lease in leases)
     assert group_sizes(start(3, term=80)) == [3]
 
 
-def test_more_leases_than_the_groups_can_hold_do_not_wait(start):
+def test_more_leases_than_the_groups_can_hold_do_not_wait(start: Start) -> None:
     leases = start(385)
     assert not any(lease.batch_wait_ms for lease in leases)
     leases.pop().close()
@@ -109,7 +115,9 @@ def test_more_leases_than_the_groups_can_hold_do_not_wait(start):
         (1, 503, b"<html>", False, False),
     ],
 )
-def test_a_rate_limit_dissolves_the_groups(start, count, status, body, dissolves, is_quiet):
+def test_a_rate_limit_dissolves_the_groups(
+    start: Start, count: int, status: int, body: bytes, dissolves: bool, is_quiet: bool
+) -> None:
     leases = start(count)
     assert leases[0].failed(rejection(status, body)) == is_quiet
     for lease in leases:
@@ -118,9 +126,11 @@ def test_a_rate_limit_dissolves_the_groups(start, count, status, body, dissolves
     assert {lease.batch_wait_ms for lease in leases + start(1)} == {0 if dissolves else 250}
 
 
-def test_a_group_at_a_shared_agent_grows_slowly_and_ends_at_a_limit(start, monkeypatch):
-    def renew_all(sent):
-        monkeypatch.setattr(_cadence.time, "monotonic", lambda: sent + 0.25)
+def test_a_group_at_a_shared_agent_grows_slowly_and_ends_at_a_limit(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def renew_all(sent: float) -> None:
+        monkeypatch.setattr(time, "monotonic", lambda: sent + 0.25)
         for lease in leases:
             lease.plan(sent, is_private=False)
 
@@ -134,13 +144,13 @@ def test_a_group_at_a_shared_agent_grows_slowly_and_ends_at_a_limit(start, monke
             renew_all(burst * PERIOD)
             assert all(lease.batch_wait_ms for lease in leases)
             leases[1].report(burst * PERIOD, succeeded=True)
-            monkeypatch.setattr(_cadence.time, "monotonic", lambda at=burst: at * PERIOD + 0.5)
+            monkeypatch.setattr(time, "monotonic", lambda at=burst: at * PERIOD + 0.5)
             leases[2].report(burst * PERIOD, succeeded=True)
         renew_all(4 * PERIOD)
         assert not any(lease.batch_wait_ms for lease in leases)
 
 
-def test_former_members_renew_early_once(start):
+def test_former_members_renew_early_once(start: Start) -> None:
     leases = start(48)
     leases[0].failed(rejection(429))
     for lease in leases:
@@ -151,7 +161,7 @@ def test_former_members_renew_early_once(start):
     assert all(4.5 <= lease.interval <= 4.95 for lease in leases)
 
 
-def test_a_rate_limit_is_reported_a_term_after_the_groups_have_ended(start):
+def test_a_rate_limit_is_reported_a_term_after_the_groups_have_ended(start: Start) -> None:
     lease, _ = start(2)
     assert lease.failed(rejection(429))
     FakeStopwatch.now += 14.9
