@@ -52,16 +52,17 @@ const (
 	noGroup = -1
 	// With a longer term, a group's idle connections can close between renewals.
 	maxGroupTerm = 80 * time.Second
-	slowRenewal  = 200 * time.Millisecond // beyond its wait, and before its first copy
+	slowRenewal  = 200 * time.Millisecond // beyond its wait
 )
 
 // A cadence decides when one lease is renewed next. One goroutine uses it at a time.
 type cadence struct {
-	registry *groupRegistry
-	client   *client
-	jitter   float64
-	set      *groupSet // nil until the first periodic renewal has succeeded
-	group    int
+	registry  *groupRegistry
+	client    *client
+	jitter    float64
+	set       *groupSet // nil until the first periodic renewal has succeeded
+	group     int
+	reportsTo *renewalGroup // also before it has been admitted
 
 	interval  time.Duration // from the last renewal
 	batchWait time.Duration // of the next renewal
@@ -104,9 +105,10 @@ func (c *cadence) plan(sent time.Duration, isPrivate bool) {
 	mayGroup := set.leases > 1 && term <= maxGroupTerm
 	if mayGroup && c.group == noGroup {
 		free := slices.IndexFunc(set.groups, func(g renewalGroup) bool { return g.size < groupSize })
-		if isPrivate || set.groups[free].admits(sent) {
+		c.reportsTo = &set.groups[free]
+		if isPrivate || c.reportsTo.admits(sent) {
 			c.group = free
-			set.groups[free].size++
+			c.reportsTo.size++
 		}
 	}
 	if mayGroup && c.group != noGroup {
@@ -118,13 +120,13 @@ func (c *cadence) plan(sent time.Duration, isPrivate bool) {
 
 // report dissolves the groups if the renewals at a shared agent show that they exceed a limit.
 func (c *cadence) report(sent time.Duration, succeeded bool) {
-	if c.group == noGroup || c.batchWait == 0 {
+	if c.reportsTo == nil || c.batchWait == 0 {
 		return
 	}
 	isQuick := c.now()-sent < c.batchWait+slowRenewal
 	c.registry.mu.Lock()
 	defer c.registry.mu.Unlock()
-	if c.set.groups[c.group].exceedsLimit(sent, succeeded && isQuick) && c.set.dissolved == nil {
+	if c.reportsTo.exceedsLimit(sent, succeeded && isQuick) && c.set.dissolved == nil {
 		c.set.dissolved = c.registry.clock.start()
 	}
 }
@@ -169,5 +171,5 @@ func (c *cadence) close() {
 	if c.set.leases--; c.set.leases == 0 {
 		delete(c.registry.sets, c.set.key)
 	}
-	c.set, c.group = nil, noGroup
+	c.set, c.group, c.reportsTo = nil, noGroup, nil
 }

@@ -4,6 +4,7 @@ import "time"
 
 const (
 	burstLength = 250 * time.Millisecond // renewals that are sent within this time belong to one burst
+	pauseSteps  = 24                     // without admissions after a failed or slow renewal
 	longAgo     = -never / 4
 )
 
@@ -29,18 +30,19 @@ func (g *renewalGroup) admits(sent time.Duration) bool {
 	return true
 }
 
-// exceedsLimit records a member's renewal, and reports whether the bursts are too large. A limit affects some
-// members of every burst. An outage affects all members, and the restart of one agent affects one burst.
+// exceedsLimit records the renewal of a member or an applicant, and reports whether the bursts are too large.
+// A limit affects some members of every burst. An outage affects all members, and the restart of one agent
+// affects one burst.
 func (g *renewalGroup) exceedsLimit(sent time.Duration, isHealthy bool) bool {
 	if isHealthy {
 		g.healthy = sent
 	} else {
-		g.unhealthy = sent
+		g.unhealthy, g.nextAdmission = sent, sent+pauseSteps*g.step
 	}
 	sinceMixed := sent - g.mixed
 	if (g.healthy-g.unhealthy).Abs() >= burstLength || sinceMixed < g.step {
 		return false
 	}
-	g.mixed, g.nextAdmission = sent, sent+3*g.step
+	g.mixed = sent
 	return sinceMixed < 3*g.step
 }

@@ -7,7 +7,7 @@ import { between, startStopwatch, type Stopwatch } from './timing.js'
 
 // With a longer term, a group's idle connections can close between renewals.
 const MAX_GROUP_TERM_MS = 80_000
-const SLOW_MS = 200 // beyond the wait of a renewal, and before its first copy
+const SLOW_MS = 200 // beyond the wait of a renewal
 
 /** The renewal groups of the leases that have the same endpoints and term. */
 interface Groups {
@@ -31,6 +31,7 @@ export class Cadence {
   readonly #jitter = Math.random()
   #groups?: Groups
   #group?: number
+  #reportsTo?: RenewalGroup // also before it has been admitted
 
   constructor(private readonly config: Config) {
     this.intervalMs = ownIntervalMs(config.termMs, this.#jitter, 0)
@@ -56,9 +57,10 @@ export class Cadence {
     const mayGroup = groups.leases > 1 && termMs <= MAX_GROUP_TERM_MS
     if (mayGroup && this.#group === undefined) {
       const free = groups.each.findIndex((group) => group.size < GROUP_SIZE)
-      if (isPrivate || groups.each[free].admits(sentAt)) {
+      this.#reportsTo = groups.each[free]
+      if (isPrivate || this.#reportsTo.admits(sentAt)) {
         this.#group = free
-        groups.each[free].size++
+        this.#reportsTo.size++
       }
     }
     this.intervalMs =
@@ -70,9 +72,9 @@ export class Cadence {
   /** Dissolves the groups if the renewals at a shared agent show that they exceed a limit. */
   report(sentAt: number, succeeded: boolean): void {
     const groups = this.#groups
-    if (!groups || this.#group === undefined || !this.batchWaitMs) return
+    if (!groups || !this.#reportsTo || !this.batchWaitMs) return
     const isQuick = performance.now() - sentAt < this.batchWaitMs + SLOW_MS
-    if (groups.each[this.#group].exceedsLimit(sentAt, succeeded && isQuick)) {
+    if (this.#reportsTo.exceedsLimit(sentAt, succeeded && isQuick)) {
       groups.dissolved ??= startStopwatch()
     }
   }

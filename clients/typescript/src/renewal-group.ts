@@ -1,4 +1,5 @@
 const BURST_MS = 250 // renewals that are sent within this time belong to one burst
+const PAUSE_STEPS = 24 // without admissions after a failed or slow renewal
 
 /**
  * Finds out whether a shared agent and its proxies bear the bursts of a renewal group. Times are
@@ -24,18 +25,21 @@ export class RenewalGroup {
   }
 
   /**
-   * Records a member's renewal, and returns whether the bursts are too large. A limit affects some
-   * members of every burst. An outage affects all members, and the restart of one agent affects one
-   * burst.
+   * Records the renewal of a member or an applicant, and returns whether the bursts are too large.
+   * A limit affects some members of every burst. An outage affects all members, and the restart of
+   * one agent affects one burst.
    */
   exceedsLimit(sentAt: number, isHealthy: boolean): boolean {
-    if (isHealthy) this.#healthy = sentAt
-    else this.#unhealthy = sentAt
+    if (isHealthy) {
+      this.#healthy = sentAt
+    } else {
+      this.#unhealthy = sentAt
+      this.#nextAdmission = sentAt + PAUSE_STEPS * this.#stepMs
+    }
     const sinceMixedMs = sentAt - this.#mixed
     const isMixed = Math.abs(this.#healthy - this.#unhealthy) < BURST_MS
     if (!isMixed || sinceMixedMs < this.#stepMs) return false
     this.#mixed = sentAt
-    this.#nextAdmission = sentAt + 3 * this.#stepMs
     return sinceMixedMs < 3 * this.#stepMs
   }
 }

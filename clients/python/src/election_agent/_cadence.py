@@ -15,7 +15,7 @@ from ._renewal_group import RenewalGroup
 from ._timing import Stopwatch
 
 _MAX_GROUP_TERM = 80  # with a longer one, a group's idle connections can close between renewals
-_SLOW = 0.2  # beyond the wait of a renewal, and before its first copy
+_SLOW = 0.2  # beyond the wait of a renewal
 
 
 class _Groups:
@@ -37,6 +37,7 @@ class Cadence:
         self._key = (frozenset(config.endpoints), config.term)
         self._groups: _Groups | None = None
         self._group: int | None = None
+        self._reports_to: RenewalGroup | None = None  # also before it has been admitted
         self.batch_wait_ms = 0  # of the next renewal
         self.interval = own_interval(config.term, self._jitter, 0)  # from the last renewal
 
@@ -60,9 +61,10 @@ class Cadence:
             may_group = groups.leases > 1 and term <= _MAX_GROUP_TERM
             if may_group and self._group is None:
                 free = next(i for i, group in enumerate(groups.each) if group.size < GROUP_SIZE)
-                if is_private or groups.each[free].admits(sent):
+                group = self._reports_to = groups.each[free]
+                if is_private or group.admits(sent):
                     self._group = free
-                    groups.each[free].size += 1
+                    group.size += 1
             if may_group and self._group is not None:
                 self.interval = group_interval(term, self._group, sent + groups.phase)
             else:
@@ -70,11 +72,11 @@ class Cadence:
 
     def report(self, sent: float, *, succeeded: bool) -> None:
         """Dissolve the groups if the renewals at a shared agent show that they exceed a limit."""
-        if not (groups := self._groups) or self._group is None or not self.batch_wait_ms:
+        if not (groups := self._groups) or not self._reports_to or not self.batch_wait_ms:
             return
         is_quick = time.monotonic() - sent < self.batch_wait_ms / 1000 + _SLOW
         with _lock:
-            if groups.each[self._group].exceeds_limit(sent, succeeded and is_quick):
+            if self._reports_to.exceeds_limit(sent, succeeded and is_quick):
                 groups.dissolved = groups.dissolved or Stopwatch()
 
     def failed(self, error: ElectionError) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 
 _BURST = 0.25  # renewals that are sent within this time belong to one burst
+_PAUSE_STEPS = 24  # without admissions after a failed or slow renewal
 
 
 class RenewalGroup:
@@ -24,7 +25,7 @@ class RenewalGroup:
         return True
 
     def exceeds_limit(self, sent: float, is_healthy: bool) -> bool:
-        """Record a member's renewal, and return whether the bursts are too large.
+        """Record the renewal of a member or an applicant. Return whether bursts are too large.
 
         A limit affects some members of every burst. An outage affects all members, and the restart
         of one agent affects one burst.
@@ -32,9 +33,9 @@ class RenewalGroup:
         if is_healthy:
             self._healthy = sent
         else:
-            self._unhealthy = sent
+            self._unhealthy, self._next_admission = sent, sent + _PAUSE_STEPS * self._step
         since_mixed = sent - self._mixed
         if abs(self._healthy - self._unhealthy) >= _BURST or since_mixed < self._step:
             return False
-        self._mixed, self._next_admission = sent, sent + 3 * self._step
+        self._mixed = sent
         return since_mixed < 3 * self._step

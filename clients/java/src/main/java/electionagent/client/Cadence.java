@@ -20,7 +20,7 @@ final class Cadence implements AutoCloseable {
   // The JDK closes an idle connection after 29 to 30 s. With a longer period, every member of a
   // group would need a new connection for every renewal.
   private static final long MAX_GROUP_TERM_MILLIS = 80_000;
-  private static final long SLOW_MILLIS = 200; // beyond a renewal's wait, and before its first copy
+  private static final long SLOW_MILLIS = 200; // beyond a renewal's wait
   // Also the lock of all groups, which no thread of the application takes.
   private static final Map<String, Groups> ALL = new HashMap<>();
 
@@ -28,6 +28,7 @@ final class Cadence implements AutoCloseable {
   private final double jitter = ThreadLocalRandom.current().nextDouble();
   private Groups groups; // null before the first plan
   private int group = NO_GROUP;
+  private RenewalGroup reportsTo; // also before it has been admitted
   private long batchWaitMillis;
   private volatile long intervalMillis;
   private volatile long instant = Pacing.NEVER; // the group's next one, on the monotonic clock
@@ -46,16 +47,12 @@ final class Cadence implements AutoCloseable {
       Arrays.setAll(each, index -> new RenewalGroup(termMillis));
     }
 
-    /** Returns the first group that had a free place, or NO_GROUP if it admits no lease now. */
-    int takePlace(long sent, boolean isPrivate) {
+    /** Returns the first group that has a free place. */
+    int firstFree() {
       int group = 0;
       while (each[group].size == Pacing.GROUP_SIZE) {
         group++;
       }
-      if (!isPrivate && !each[group].admits(sent)) {
-        return NO_GROUP;
-      }
-      each[group].size++;
       return group;
     }
   }
@@ -104,7 +101,12 @@ final class Cadence implements AutoCloseable {
       batchWaitMillis = Pacing.batchWaitMillis(term);
       boolean mayGroup = groups.leases > 1 && term <= MAX_GROUP_TERM_MILLIS;
       if (mayGroup && group == NO_GROUP) {
-        group = groups.takePlace(sent, isPrivate);
+        int free = groups.firstFree();
+        reportsTo = groups.each[free];
+        if (isPrivate || reportsTo.admits(sent)) {
+          group = free;
+          reportsTo.size++;
+        }
       }
       if (!mayGroup || group == NO_GROUP) {
         intervalMillis = Pacing.ownIntervalMillis(term, jitter, batchWaitMillis);
@@ -118,12 +120,12 @@ final class Cadence implements AutoCloseable {
 
   /** Dissolves the groups if the renewals at a shared agent show that they exceed a limit. */
   void report(long sent, boolean succeeded) {
-    if (group == NO_GROUP || batchWaitMillis == 0) {
+    if (reportsTo == null || batchWaitMillis == 0) {
       return;
     }
     boolean isQuick = config.clocks.monotonicMillis() - sent < batchWaitMillis + SLOW_MILLIS;
     synchronized (ALL) {
-      if (groups.each[group].exceedsLimit(sent, succeeded && isQuick) && groups.dissolved == null) {
+      if (reportsTo.exceedsLimit(sent, succeeded && isQuick) && groups.dissolved == null) {
         groups.dissolved = config.clocks.start();
       }
     }
@@ -168,6 +170,7 @@ final class Cadence implements AutoCloseable {
       }
     }
     groups = null;
+    reportsTo = null;
     group = NO_GROUP;
   }
 

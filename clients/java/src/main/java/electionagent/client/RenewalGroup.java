@@ -6,6 +6,7 @@ package electionagent.client;
  */
 final class RenewalGroup {
   private static final long BURST = 250; // renewals that are sent within this time are one burst
+  private static final int PAUSE_STEPS = 24; // without admissions after a failed or slow renewal
   private static final long LONG_AGO = Long.MIN_VALUE / 4;
 
   int size;
@@ -29,22 +30,22 @@ final class RenewalGroup {
   }
 
   /**
-   * Records a member's renewal, and returns whether the bursts are too large. A limit affects some
-   * members of every burst. An outage affects all members, and the restart of one agent affects one
-   * burst.
+   * Records the renewal of a member or an applicant, and returns whether the bursts are too large.
+   * A limit affects some members of every burst. An outage affects all members, and the restart of
+   * one agent affects one burst.
    */
   boolean exceedsLimit(long sent, boolean isHealthy) {
     if (isHealthy) {
       healthy = sent;
     } else {
       unhealthy = sent;
+      nextAdmission = sent + PAUSE_STEPS * step;
     }
     long sinceMixed = sent - mixed;
     if (Math.abs(healthy - unhealthy) >= BURST || sinceMixed < step) {
       return false;
     }
     mixed = sent;
-    nextAdmission = sent + 3 * step;
     return sinceMixed < 3 * step;
   }
 }
