@@ -216,6 +216,7 @@ func TestGroupAtSharedAgentGrowsSlowlyAndEndsAtLimit(t *testing.T) {
 			lease.plan(burst*groupPeriod, false)
 		}
 	}
+	renewAll(-7)
 	renewAll(0)
 	renewAll(1)
 	wantGroups(t, leases, 1, 1, 1, 3)

@@ -4,6 +4,7 @@ import "time"
 
 const (
 	burstLength = 250 * time.Millisecond // renewals that are sent within this time belong to one burst
+	startSteps  = 12                     // before the first admission, because the load is highest while processes start
 	pauseSteps  = 24                     // without admissions after a failed or slow renewal
 	longAgo     = -never / 4
 )
@@ -23,6 +24,9 @@ func newRenewalGroup(term time.Duration) renewalGroup {
 
 // admits admits at most two leases per burst, so that a limit is exceeded only slightly.
 func (g *renewalGroup) admits(sent time.Duration) bool {
+	if g.nextAdmission == longAgo {
+		g.nextAdmission = sent + startSteps*g.step
+	}
 	if sent < g.nextAdmission {
 		return false
 	}

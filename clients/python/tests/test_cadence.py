@@ -137,7 +137,7 @@ def test_a_group_at_a_shared_agent_grows_slowly_and_ends_at_a_limit(
     config = Election("job", endpoints="http://shared")._config
     with ExitStack() as stack:
         leases = [stack.enter_context(closing(Cadence(config))) for _ in range(6)]
-        for burst in range(2):
+        for burst in (-7, 0, 1):
             renew_all(burst * PERIOD)
         assert group_sizes(leases) == [1, 1, 1, 3]
         for burst in range(2, 4):

@@ -1,4 +1,5 @@
 const BURST_MS = 250 // renewals that are sent within this time belong to one burst
+const START_STEPS = 12 // before the first admission: the load is highest while processes start
 const PAUSE_STEPS = 24 // without admissions after a failed or slow renewal
 
 /**
@@ -19,6 +20,7 @@ export class RenewalGroup {
 
   /** Admits at most two leases per burst, so that a limit is exceeded only slightly. */
   admits(sentAt: number): boolean {
+    if (this.#nextAdmission === -Infinity) this.#nextAdmission = sentAt + START_STEPS * this.#stepMs
     if (sentAt < this.#nextAdmission) return false
     this.#nextAdmission = Math.max(this.#nextAdmission + this.#stepMs, sentAt)
     return true

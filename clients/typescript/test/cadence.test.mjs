@@ -138,6 +138,7 @@ test('a group at a shared agent grows slowly, and ends at a limit', ({ clock }) 
     clock.monotonic = burst * PERIOD_MS + 250
     for (const lease of leases) lease.plan(burst * PERIOD_MS, false)
   }
+  renewAll(-7)
   renewAll(0)
   renewAll(1)
   assert.deepEqual(groupSizes(leases), [1, 1, 1, 3])

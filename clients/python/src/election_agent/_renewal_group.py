@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 
 _BURST = 0.25  # renewals that are sent within this time belong to one burst
+_START_STEPS = 12  # before the first admission, because the load is highest while processes start
 _PAUSE_STEPS = 24  # without admissions after a failed or slow renewal
 
 
@@ -19,6 +20,8 @@ class RenewalGroup:
 
     def admits(self, sent: float) -> bool:
         """Admit at most two leases per burst, so that a limit is exceeded only slightly."""
+        if self._next_admission == -math.inf:
+            self._next_admission = sent + _START_STEPS * self._step
         if sent < self._next_admission:
             return False
         self._next_admission = max(self._next_admission + self._step, sent)

@@ -6,6 +6,8 @@ package electionagent.client;
  */
 final class RenewalGroup {
   private static final long BURST = 250; // renewals that are sent within this time are one burst
+  // Before the first admission, because the load is highest while processes start.
+  private static final int START_STEPS = 12;
   private static final int PAUSE_STEPS = 24; // without admissions after a failed or slow renewal
   private static final long LONG_AGO = Long.MIN_VALUE / 4;
 
@@ -22,6 +24,9 @@ final class RenewalGroup {
 
   /** Admits at most two leases per burst, so that a limit is exceeded only slightly. */
   boolean admits(long sent) {
+    if (nextAdmission == LONG_AGO) {
+      nextAdmission = sent + START_STEPS * step;
+    }
     if (sent < nextAdmission) {
       return false;
     }

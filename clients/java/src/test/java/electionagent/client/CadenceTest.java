@@ -135,6 +135,7 @@ final class CadenceTest {
   @Test
   void groupAtSharedAgentGrowsSlowlyAndEndsAtLimit() {
     Stream.generate(() -> new Cadence(config(ENDPOINTS, TERM))).limit(6).forEach(leases::add);
+    renewAtSharedAgent(-7);
     renewAtSharedAgent(0);
     renewAtSharedAgent(1);
     assertTrue(groupSizes().size() > 1);
