@@ -220,14 +220,14 @@ func TestGroupAtSharedAgentGrowsSlowlyAndEndsAtLimit(t *testing.T) {
 	renewAll(0)
 	renewAll(1)
 	wantGroups(t, leases, 1, 1, 1, 3)
-	for _, burst := range []time.Duration{2, 3} {
+	for _, burst := range []time.Duration{2, 3, 4} {
 		renewAll(burst)
 		wantPlans(t, leases, longBatchWait, 0, groupPeriod)
 		leases[1].report(burst*groupPeriod, true)
 		r.now += longBatchWait
-		leases[2].report(burst*groupPeriod, true)
+		leases[5].report(burst*groupPeriod, true) // an applicant
 	}
-	renewAll(4)
+	renewAll(5)
 	wantPlans(t, leases, 0, 0, longestInterval)
 }
 

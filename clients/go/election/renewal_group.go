@@ -16,6 +16,8 @@ type renewalGroup struct {
 	step time.Duration // about half of the time between two bursts
 
 	nextAdmission, healthy, unhealthy, mixed time.Duration
+
+	nMixed int // consecutive bursts with both results
 }
 
 func newRenewalGroup(term time.Duration) renewalGroup {
@@ -35,8 +37,7 @@ func (g *renewalGroup) admits(sent time.Duration) bool {
 }
 
 // exceedsLimit records the renewal of a member or an applicant, and reports whether the bursts are too large.
-// A limit affects some members of every burst. An outage affects all members, and the restart of one agent
-// affects one burst.
+// A limit affects some leases in every burst. An outage or a restart does so at most at its start and at its end.
 func (g *renewalGroup) exceedsLimit(sent time.Duration, isHealthy bool) bool {
 	if isHealthy {
 		g.healthy = sent
@@ -48,5 +49,9 @@ func (g *renewalGroup) exceedsLimit(sent time.Duration, isHealthy bool) bool {
 		return false
 	}
 	g.mixed = sent
-	return sinceMixed < 3*g.step
+	if sinceMixed >= 3*g.step {
+		g.nMixed = 0
+	}
+	g.nMixed++
+	return g.nMixed > 2
 }

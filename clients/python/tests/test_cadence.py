@@ -140,13 +140,13 @@ def test_a_group_at_a_shared_agent_grows_slowly_and_ends_at_a_limit(
         for burst in (-7, 0, 1):
             renew_all(burst * PERIOD)
         assert group_sizes(leases) == [1, 1, 1, 3]
-        for burst in range(2, 4):
+        for burst in range(2, 5):
             renew_all(burst * PERIOD)
             assert all(lease.batch_wait_ms for lease in leases)
             leases[1].report(burst * PERIOD, succeeded=True)
             monkeypatch.setattr(time, "monotonic", lambda at=burst: at * PERIOD + 0.5)
-            leases[2].report(burst * PERIOD, succeeded=True)
-        renew_all(4 * PERIOD)
+            leases[5].report(burst * PERIOD, succeeded=True)  # an applicant
+        renew_all(5 * PERIOD)
         assert not any(lease.batch_wait_ms for lease in leases)
 
 

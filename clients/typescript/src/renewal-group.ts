@@ -13,6 +13,7 @@ export class RenewalGroup {
   #healthy = -Infinity
   #unhealthy = Infinity
   #mixed = -Infinity
+  #mixedBursts = 0 // consecutive ones with both results
 
   constructor(termMs: number) {
     this.#stepMs = termMs / 6
@@ -28,8 +29,8 @@ export class RenewalGroup {
 
   /**
    * Records the renewal of a member or an applicant, and returns whether the bursts are too large.
-   * A limit affects some members of every burst. An outage affects all members, and the restart of
-   * one agent affects one burst.
+   * A limit affects some leases in every burst. An outage or a restart does so at most at its start
+   * and at its end.
    */
   exceedsLimit(sentAt: number, isHealthy: boolean): boolean {
     if (isHealthy) {
@@ -42,6 +43,7 @@ export class RenewalGroup {
     const isMixed = Math.abs(this.#healthy - this.#unhealthy) < BURST_MS
     if (!isMixed || sinceMixedMs < this.#stepMs) return false
     this.#mixed = sentAt
-    return sinceMixedMs < 3 * this.#stepMs
+    this.#mixedBursts = sinceMixedMs < 3 * this.#stepMs ? this.#mixedBursts + 1 : 1
+    return this.#mixedBursts > 2
   }
 }

@@ -142,14 +142,14 @@ test('a group at a shared agent grows slowly, and ends at a limit', ({ clock }) 
   renewAll(0)
   renewAll(1)
   assert.deepEqual(groupSizes(leases), [1, 1, 1, 3])
-  for (const burst of [2, 3]) {
+  for (const burst of [2, 3, 4]) {
     renewAll(burst)
     assert.deepEqual(waits(leases), [250])
     leases[1].report(burst * PERIOD_MS, true)
     clock.monotonic += 250
-    leases[2].report(burst * PERIOD_MS, true)
+    leases[5].report(burst * PERIOD_MS, true) // an applicant
   }
-  renewAll(4)
+  renewAll(5)
   assert.deepEqual(waits(leases), [0])
   for (const lease of leases) lease.close()
 })

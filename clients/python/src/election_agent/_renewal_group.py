@@ -17,6 +17,7 @@ class RenewalGroup:
         self._step = term / 6  # about half of the time between two bursts
         self._next_admission = self._healthy = self._mixed = -math.inf
         self._unhealthy = math.inf
+        self._n_mixed = 0  # consecutive bursts with both results
 
     def admits(self, sent: float) -> bool:
         """Admit at most two leases per burst, so that a limit is exceeded only slightly."""
@@ -30,8 +31,8 @@ class RenewalGroup:
     def exceeds_limit(self, sent: float, is_healthy: bool) -> bool:
         """Record the renewal of a member or an applicant. Return whether bursts are too large.
 
-        A limit affects some members of every burst. An outage affects all members, and the restart
-        of one agent affects one burst.
+        A limit affects some leases in every burst. An outage or a restart does so at most at its
+        start and at its end.
         """
         if is_healthy:
             self._healthy = sent
@@ -41,4 +42,5 @@ class RenewalGroup:
         if abs(self._healthy - self._unhealthy) >= _BURST or since_mixed < self._step:
             return False
         self._mixed = sent
-        return since_mixed < 3 * self._step
+        self._n_mixed = self._n_mixed + 1 if since_mixed < 3 * self._step else 1
+        return self._n_mixed > 2

@@ -17,6 +17,7 @@ final class RenewalGroup {
   private long healthy = LONG_AGO;
   private long unhealthy = -LONG_AGO;
   private long mixed = LONG_AGO;
+  private int mixedBursts; // consecutive ones with both results
 
   RenewalGroup(long term) {
     step = term / 6;
@@ -36,8 +37,8 @@ final class RenewalGroup {
 
   /**
    * Records the renewal of a member or an applicant, and returns whether the bursts are too large.
-   * A limit affects some members of every burst. An outage affects all members, and the restart of
-   * one agent affects one burst.
+   * A limit affects some leases in every burst. An outage or a restart does so at most at its start
+   * and at its end.
    */
   boolean exceedsLimit(long sent, boolean isHealthy) {
     if (isHealthy) {
@@ -51,6 +52,7 @@ final class RenewalGroup {
       return false;
     }
     mixed = sent;
-    return sinceMixed < 3 * step;
+    mixedBursts = sinceMixed < 3 * step ? mixedBursts + 1 : 1;
+    return mixedBursts > 2;
   }
 }

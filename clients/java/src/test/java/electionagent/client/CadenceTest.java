@@ -139,15 +139,15 @@ final class CadenceTest {
     renewAtSharedAgent(0);
     renewAtSharedAgent(1);
     assertTrue(groupSizes().size() > 1);
-    for (int burst = 2; burst <= 3; burst++) {
+    for (int burst = 2; burst <= 4; burst++) {
       renewAtSharedAgent(burst);
       assertTrue(groupSizes().getLast() >= 5);
       assertBatchWait(250);
       leases.get(1).report(burst * PERIOD, true);
       now += 250;
-      leases.get(2).report(burst * PERIOD, true);
+      leases.get(5).report(burst * PERIOD, true); // an applicant
     }
-    renewAtSharedAgent(4);
+    renewAtSharedAgent(5);
     assertBatchWait(0);
   }
 
