@@ -19,7 +19,7 @@
  * however its calls are spaced. electctl considers a candidate live for 25 s.
  */
 #define SHARE_INTERVAL_MS (STORE_NOTE_MS - 1000)
-#define SHARE_GAP_MAX_MS  (2 * STORE_NOTE_MS)
+#define SHARE_GAP_MAX_MS  (INT64_C(2) * STORE_NOTE_MS)
 
 /*
  * Reports of candidates from other processes arrive with a delay. Each report is treated as this much older
