@@ -449,6 +449,67 @@ static void a_grant_with_a_lost_reply_is_new_only_if_no_other_process_has_renewe
     }
 }
 
+static void complete_call(enum cas_outcome outcome, const struct cas_record *record)
+{
+    struct cas_call *call = fx.call;
+    assert_non_null(call);
+    fx.call = NULL;
+    advance_ms(1);
+    cas_call_done(call, &(struct cas_result){.outcome = outcome, .record = record});
+}
+
+static void a_read_that_misses_a_record_from_the_feed_is_repeated(void **state)
+{
+    static const struct {
+        bool is_fed_during_read;
+        bool is_deleted_during_read;
+        const char *history;
+    } rows[] = {{false, false, "r0"}, {true, false, "rr0"}, {true, true, "r0"}};
+    const struct cas_record vacant = {.version = "2", .uid = "u", .token = 1, .checkpoint = {"done", 4}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        open_store();
+        if (!rows[i].is_fed_during_read) {
+            feed("election/k/e", &vacant);
+        }
+        const struct election_request *request = submit(OP_GET_CHECKPOINT, "");
+        if (rows[i].is_fed_during_read) {
+            feed("election/k/e", &vacant);
+        }
+        if (rows[i].is_deleted_during_read) {
+            cas_cache_record_deleted(&fx.store, "election/k/e", "u");
+        }
+        while (fx.call != NULL) {
+            complete_call(CAS_DONE, NULL);
+        }
+        assert_string_equal(fx.history, rows[i].history);
+        assert_int_equal(request->err, EA_NOT_FOUND);
+        close_store();
+    }
+}
+
+/* If the record counted as deleted, its later versions would look like a restore, and be overwritten. */
+static void a_record_that_was_created_during_a_read_shows_its_next_leader(void **state)
+{
+    static const struct cas_record created = {
+        .version = "2", .uid = "u", .holder = "leader", .token = 1, .duration_ms = TERM_MS};
+    static const struct cas_record handed_over = {
+        .version = "3", .uid = "u", .holder = "next", .token = 2, .duration_ms = TERM_MS};
+    open_store();
+    cas_cache_record_deleted(&fx.store, "election/k/e", NULL);
+    submit(OP_GET, "");
+    feed("election/k/e", &created);
+    complete_call(CAS_DONE, NULL);
+    if (fx.call != NULL) {
+        complete_call(CAS_DONE, &created);
+    }
+    feed("election/k/e", &handed_over);
+    const struct election_request *request = submit(OP_RENEW, "leader");
+    assert_null(strchr(fx.history, 'w'));
+    complete_call(CAS_DONE, &handed_over);
+    assert_int_equal(request->err, EA_HELD);
+    close_store();
+}
+
 static void a_request_whose_write_may_have_been_overwritten_is_not_decided_again(void **state)
 {
     static const struct {
@@ -602,6 +663,8 @@ int main(void)
         cmocka_unit_test(a_write_back_restores_a_lease_whose_resignation_was_lost),
         cmocka_unit_test(a_read_that_began_during_a_holdoff_is_repeated_after_it),
         cmocka_unit_test(a_grant_with_a_lost_reply_is_new_only_if_no_other_process_has_renewed_it),
+        cmocka_unit_test(a_read_that_misses_a_record_from_the_feed_is_repeated),
+        cmocka_unit_test(a_record_that_was_created_during_a_read_shows_its_next_leader),
         cmocka_unit_test(a_request_whose_write_may_have_been_overwritten_is_not_decided_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
