@@ -5,8 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/error.h"
 #include "config/config.h"
 
@@ -49,14 +47,13 @@ void agent_before_start(void);
  * Opens the store and the listeners, without serving yet. Fails with EA_IO, EA_BUSY (a port or the database
  * is in use), EA_CORRUPT (the database is damaged) or EA_CONFIG.
  */
-enum err agent_new(struct agent **out, const struct agent_options *options,
-                   struct error *error) EA_MUST_CHECK;
+enum err agent_new(struct agent **out, const struct agent_options *options, struct error *error);
 
 /*
  * Validates the configuration as agent_new() does. Does not serve requests, connect to the store or write to
  * the store.
  */
-enum err agent_check(struct config *config, struct error *error) EA_MUST_CHECK;
+enum err agent_check(struct config *config, struct error *error);
 
 /* Serves until SIGTERM or SIGINT, then drains connections. Returns when all workers have stopped. */
 void agent_run(struct agent *agent);

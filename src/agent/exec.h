@@ -10,7 +10,7 @@
  * Applies the defaults of a private agent, and warns about settings that have no effect on it. Returns
  * EA_CONFIG if no store is named.
  */
-enum err exec_configure(struct config *config, const struct config_io *io, struct error *error) EA_MUST_CHECK;
+enum err exec_configure(struct config *config, const struct config_io *io, struct error *error);
 
 /*
  * Returns only on failure, with `error` set. The result is the exit code: 127 if the command does not exist,

@@ -5,8 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/error.h"
 
 struct exit_watch {
@@ -15,7 +13,7 @@ struct exit_watch {
 };
 
 /* Watches the calling process. Fails with EA_IO. */
-enum err exit_watch_open(struct exit_watch *watch, struct error *error) EA_MUST_CHECK;
+enum err exit_watch_open(struct exit_watch *watch, struct error *error);
 
 /* Returns true as soon as the process has exited, or false after `timeout_ms`. -1 means no timeout. */
 bool exit_watch_wait(const struct exit_watch *watch, int timeout_ms);

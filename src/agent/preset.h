@@ -11,8 +11,7 @@
  * that have no effect on it. `subcommand` appears in messages.
  */
 enum err preset_apply_common(struct config *config, const struct config_io *io, const char *subcommand,
-                             struct error *error) EA_MUST_CHECK;
+                             struct error *error);
 
 /* Applies the defaults of `election-agent monitor`. Returns EA_CONFIG without a shared store. */
-enum err preset_apply_monitor(struct config *config, const struct config_io *io,
-                              struct error *error) EA_MUST_CHECK;
+enum err preset_apply_monitor(struct config *config, const struct config_io *io, struct error *error);

@@ -16,7 +16,7 @@ struct required_elections;
 
 /* Copies the names, which are ELECTION or KIND/ELECTION. Fails with EA_CONFIG if one is invalid. */
 enum err required_elections_new(struct required_elections **out, char *const *names, size_t n,
-                                struct error *error) EA_MUST_CHECK;
+                                struct error *error);
 
 /* Starts the reads, unless they have started. `loop` is that of worker 0. Any thread can call this. */
 void required_elections_start(struct required_elections *required, struct store *store, struct loop *loop);

@@ -181,7 +181,7 @@ static void close_inherited(const struct exec_supervisor *supervisor)
 }
 
 /* Forks once more, so that the command has no child that it did not start, unless it is PID 1. */
-static _Noreturn void detach(struct exec_supervisor *supervisor)
+[[noreturn]] static void detach(struct exec_supervisor *supervisor)
 {
     static const char *const systemd_variables[] = {"NOTIFY_SOCKET", "WATCHDOG_USEC"};
     (void)setsid();

@@ -20,4 +20,4 @@
  * keeps ownership of the options.
  */
 enum err exec_supervisor_start(const struct agent_options *options, struct exit_watch command,
-                               struct error *error) EA_MUST_CHECK;
+                               struct error *error);

@@ -10,7 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/buf.h"
@@ -44,7 +43,7 @@ struct auth;
  * line, with a message that gives the line number and the expected syntax. The message never quotes the line,
  * because a user may have pasted a secret token in place of its digest.
  */
-enum err auth_new(struct auth **out, struct str text, const char *file, struct error *error) EA_MUST_CHECK;
+enum err auth_new(struct auth **out, struct str text, const char *file, struct error *error);
 void auth_retain(struct auth *auth);
 void auth_release(struct auth *auth); /* Accepts NULL. */
 
@@ -110,4 +109,4 @@ void auth_format_caller(const struct auth *auth, const struct auth_caller *calle
  */
 #define AUTH_TOKEN_BYTES 48
 enum err auth_make_token(char token[AUTH_TOKEN_BYTES], struct buf *line, struct str rule,
-                         struct error *error) EA_MUST_CHECK;
+                         struct error *error);

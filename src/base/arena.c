@@ -17,7 +17,7 @@ struct arena_block {
     size_t bytes;
 };
 
-_Static_assert(sizeof(struct arena_block) % ALIGNMENT == 0, "what follows the head of a block is aligned");
+static_assert(sizeof(struct arena_block) % ALIGNMENT == 0, "what follows the head of a block is aligned");
 
 static void rewind_to_first_block(struct arena *arena)
 {
@@ -25,7 +25,7 @@ static void rewind_to_first_block(struct arena *arena)
      * Stands in for the first block if the caller supplied none. Without it, a zero-byte allocation would
      * return NULL.
      */
-    static char empty_block[ALIGNMENT] __attribute__((aligned(ALIGNMENT)));
+    static alignas(ALIGNMENT) char empty_block[ALIGNMENT];
     arena->at = arena->first != NULL ? arena->first : empty_block;
     arena->end = arena->at + arena->first_bytes;
 }

@@ -125,7 +125,7 @@ enum err error_set_str(struct error *error, enum err code, const char *message, 
         }
         /* Limit the escaped text to the space that `message` leaves, so that the closing quote still fits. */
         str_escape(untrusted, escaped, overhead + 8 < sizeof escaped ? sizeof escaped - overhead : 8);
-        error_set(error, code, "%s: \"%s\"", message, escaped);
+        (void)error_set(error, code, "%s: \"%s\"", message, escaped);
     }
     return code;
 }

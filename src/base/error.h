@@ -1,20 +1,16 @@
 /*
  * Error codes (`enum err`) and error messages (`struct error`).
  *
- * A function that can fail returns `enum err` and is marked EA_MUST_CHECK. If it can explain the failure, its
- * last parameter is a `struct error *`, which the caller owns and which may be NULL. Callers prepend context
- * to the original cause: "cannot open the store: /var/lib/x/leases.mdb: permission denied". Any thread may
- * call these functions.
+ * A function that can fail returns `enum err`, which its caller must use or cast to void. If it can explain the
+ * failure, its last parameter is a `struct error *`, which the caller owns and which may be NULL. Callers
+ * prepend context to the original cause: "cannot open the store: /var/lib/x/leases.mdb: permission denied".
+ * Any thread may call these functions.
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/str.h"
 
-#define EA_MUST_CHECK __attribute__((warn_unused_result))
-
-enum err {
+enum [[nodiscard]] err {
 #define E(name, text, grpc, http, retryable, exit) EA_##name,
 #include "base/error.def"
 #undef E

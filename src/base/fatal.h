@@ -5,4 +5,4 @@
  * Writes one line to standard error, and aborts. It uses no stdio stream, because libelection.so has none
  * (client/environ.c), and it does not allocate.
  */
-_Noreturn void fatal_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
+[[noreturn]] void fatal_error(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/clock.h"
@@ -39,4 +38,4 @@ uint64_t hlc_next(struct hlc *hlc, struct wall now);
  * Advances the clock to a value that was read elsewhere, so that later values are greater. Returns false and
  * ignores the value if it is HLC_SEEN_LIMIT or more, which no correct clock reaches.
  */
-bool hlc_observe(struct hlc *hlc, uint64_t seen) __attribute__((warn_unused_result));
+[[nodiscard]] bool hlc_observe(struct hlc *hlc, uint64_t seen);

@@ -9,8 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 struct list {
     struct list *prev;
     struct list *next;

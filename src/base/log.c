@@ -32,7 +32,7 @@ static _Atomic int min_level = LOG_INFO;
  * The calling thread's receiver of log events (log_use()), or NULL. The initial-exec model avoids dynamic
  * thread-local storage, which aborts the process if it cannot allocate.
  */
-static __thread struct log_tap *tap __attribute__((tls_model("initial-exec")));
+static thread_local struct log_tap *tap __attribute__((tls_model("initial-exec")));
 
 static const char *const level_names[] = {
     [LOG_DEBUG] = "debug", [LOG_INFO] = "info",   [LOG_WARNING] = "warning",

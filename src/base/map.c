@@ -16,7 +16,6 @@
 #include "base/map.h"
 
 #include <assert.h>
-#include <stdbool.h>
 
 #include "base/mem.h"
 

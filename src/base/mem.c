@@ -1,5 +1,6 @@
 #include "base/mem.h"
 
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +12,7 @@
  * The calling thread's memory source, or NULL. The initial-exec model avoids dynamic thread-local storage,
  * which is allocated on first use and aborts the process if that fails.
  */
-static __thread struct mem_source *source __attribute__((tls_model("initial-exec")));
+static thread_local struct mem_source *source __attribute__((tls_model("initial-exec")));
 
 struct mem_source *mem_use(struct mem_source *new_source)
 {
@@ -21,7 +22,7 @@ struct mem_source *mem_use(struct mem_source *new_source)
 }
 
 /* Calls the memory source's callback, if any, or aborts. */
-static _Noreturn void out_of_memory(void)
+[[noreturn]] static void out_of_memory(void)
 {
     if (source != NULL && source->exhausted != NULL) {
         source->exhausted(source);
@@ -49,7 +50,7 @@ void *mem_try_alloc(size_t n)
 void *mem_try_zalloc(size_t count, size_t n)
 {
     size_t bytes;
-    if (__builtin_mul_overflow(count, n, &bytes)) {
+    if (ckd_mul(&bytes, count, n)) {
         return NULL;
     }
     void *p = from_pool(bytes);

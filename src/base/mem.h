@@ -27,15 +27,15 @@ struct mem_source {
 struct mem_source *mem_use(struct mem_source *new_source);
 
 /* Like malloc(), calloc() and realloc(). mem_dup() returns a copy of `n` bytes. `n` may be 0. */
-void *mem_alloc(size_t n) __attribute__((malloc, returns_nonnull, alloc_size(1), warn_unused_result));
-void *mem_zalloc(size_t n) __attribute__((malloc, returns_nonnull, alloc_size(1), warn_unused_result));
-void *mem_realloc(void *p, size_t n) __attribute__((returns_nonnull, alloc_size(2), warn_unused_result));
-void *mem_dup(const void *p, size_t n) __attribute__((malloc, returns_nonnull, warn_unused_result));
+[[nodiscard]] void *mem_alloc(size_t n) __attribute__((malloc, returns_nonnull, alloc_size(1)));
+[[nodiscard]] void *mem_zalloc(size_t n) __attribute__((malloc, returns_nonnull, alloc_size(1)));
+[[nodiscard]] void *mem_realloc(void *p, size_t n) __attribute__((returns_nonnull, alloc_size(2)));
+[[nodiscard]] void *mem_dup(const void *p, size_t n) __attribute__((malloc, returns_nonnull));
 /* Returns a NUL-terminated copy of `s`. An empty slice becomes "". */
-char *mem_text(struct str s) __attribute__((malloc, returns_nonnull, warn_unused_result));
+[[nodiscard]] char *mem_text(struct str s) __attribute__((malloc, returns_nonnull));
 /* `alignment` must be a power of two and a multiple of the size of a pointer. */
-void *mem_alloc_aligned(size_t alignment, size_t n)
-    __attribute__((malloc, returns_nonnull, alloc_align(1), alloc_size(2), warn_unused_result));
+[[nodiscard]] void *mem_alloc_aligned(size_t alignment, size_t n)
+    __attribute__((malloc, returns_nonnull, alloc_align(1), alloc_size(2)));
 void mem_free(void *p);
 
 /*

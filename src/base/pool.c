@@ -17,7 +17,7 @@ struct pool_header {
     size_t class;
 };
 
-_Static_assert(sizeof(struct pool_header) == UNIT_BYTES, "blocks stay aligned");
+static_assert(sizeof(struct pool_header) == UNIT_BYTES, "blocks stay aligned");
 
 static unsigned bits(size_t n)
 {

@@ -37,5 +37,5 @@ void slab_init(struct slab *slab, size_t object_bytes, size_t keep);
 void slab_fini(struct slab *slab);
 
 /* Returns an uninitialized object. */
-void *slab_alloc(struct slab *slab) __attribute__((returns_nonnull, warn_unused_result));
+[[nodiscard]] void *slab_alloc(struct slab *slab) __attribute__((returns_nonnull));
 void slab_free(struct slab *slab, void *object);

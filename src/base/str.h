@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -81,8 +80,8 @@ bool str_has_control(struct str s);
  * These functions parse all of `s` as a decimal integer. `s` must consist of digits, except that str_to_i64()
  * accepts a leading '-'. On invalid input or overflow, both return false and leave *out unchanged.
  */
-bool str_to_u64(struct str s, uint64_t *out) __attribute__((warn_unused_result));
-bool str_to_i64(struct str s, int64_t *out) __attribute__((warn_unused_result));
+[[nodiscard]] bool str_to_u64(struct str s, uint64_t *out);
+[[nodiscard]] bool str_to_i64(struct str s, int64_t *out);
 
 /*
  * Parses a duration such as `300ms`, `1.5s`, `1h30m` or `0` into microseconds. The units are us, ms, s, m and
@@ -91,15 +90,14 @@ bool str_to_i64(struct str s, int64_t *out) __attribute__((warn_unused_result));
  * Also returns false if the duration is not an integer number of microseconds. Rounding could produce 0,
  * which many settings interpret as "disabled".
  */
-bool str_to_duration_us(struct str s, int64_t *us) __attribute__((warn_unused_result));
+[[nodiscard]] bool str_to_duration_us(struct str s, int64_t *us);
 
 /*
  * Splits "host", "host:port", "[::1]" or "[::1]:port". *host excludes the brackets, and *port is -1 if there
  * is none. An IPv6 address without brackets is a host without a port. Returns NULL on success, or a static
  * error message.
  */
-const char *str_split_host(struct str text, struct str *host, int32_t *port)
-    __attribute__((warn_unused_result));
+[[nodiscard]] const char *str_split_host(struct str text, struct str *host, int32_t *port);
 
 /*
  * Writes `v` in decimal, without a terminator, and returns the length. `out` must hold 20 bytes. Hot paths

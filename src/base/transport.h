@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 enum transport_security {
     TRANSPORT_PLAINTEXT,
     TRANSPORT_TLS_UNVERIFIED,

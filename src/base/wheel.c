@@ -44,7 +44,7 @@
 #define DRAIN_MS_MAX        4
 #define DRAIN_LATE          32768
 
-_Static_assert(WHEEL_SLOTS == 2 << LEVEL_BITS && WHEEL_SLOTS == 64, "a word has a bit for each slot");
+static_assert(WHEEL_SLOTS == 2 << LEVEL_BITS && WHEEL_SLOTS == 64, "a word has a bit for each slot");
 
 #define NO_TICK UINT64_MAX
 

@@ -1,6 +1,5 @@
 #include "client/setting_names.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 static const struct name_replacement library_names[] = {

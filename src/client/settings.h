@@ -46,13 +46,13 @@ extern const char drivers_default_prefix[];
  * `out` contains pointers into itself, so it must not be moved.
  */
 enum err settings_load(struct election_settings *out, const struct election_config *config,
-                       struct error *error) EA_MUST_CHECK;
+                       struct error *error);
 void settings_fini(struct election_settings *settings);
 
 /* The part of settings_load() that selects a driver by URL scheme and fills in its options. */
 enum err drivers_select(struct election_settings *out, const struct election_config *config,
-                        struct error *error) EA_MUST_CHECK;
+                        struct error *error);
 
 /* Opens the selected store. The configuration's strings must still be valid. */
 enum err drivers_open(struct store **out, const struct election_settings *settings,
-                      struct store_options options, struct error *error) EA_MUST_CHECK;
+                      struct store_options options, struct error *error);

@@ -9,4 +9,4 @@
  * issues a warning. `in_cluster` is true if the process runs in a Kubernetes pod.
  */
 enum err config_check(struct config *config, const struct config_io *io, bool in_cluster,
-                      struct error *error) EA_MUST_CHECK;
+                      struct error *error);

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"
@@ -52,8 +51,8 @@ struct config_buckets {
  */
 #define CONFIG_C_TEXT      char *
 #define CONFIG_C_PATH      char *
-#define CONFIG_C_ADDRESS   char * /* such as "::", "localhost" or "unix:/path" */
-#define CONFIG_C_DRIVER    char * /* one of the names in config_io.drivers */
+#define CONFIG_C_ADDRESS   char   */* such as "::", "localhost" or "unix:/path" */
+#define CONFIG_C_DRIVER    char    */* one of the names in config_io.drivers */
 #define CONFIG_C_LIST      struct config_list
 #define CONFIG_C_BUCKETS   struct config_buckets
 #define CONFIG_C_COUNT     uint32_t /* 0 if the setting is `none` */
@@ -103,7 +102,7 @@ enum config_action { CONFIG_RUN, CONFIG_HELP, CONFIG_VERSION, CONFIG_PRINT, CONF
  * is also NULL for CONFIG_HELP and CONFIG_VERSION, which read only the flags.
  */
 enum err config_load(struct config **out, const struct config_io *io, enum config_action *action,
-                     struct error *error) EA_MUST_CHECK;
+                     struct error *error);
 /* Does nothing if `config` is NULL. */
 void config_free(struct config *config);
 

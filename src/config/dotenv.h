@@ -12,8 +12,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/error.h"
 
 /* Callbacks of the parser. The strings that they receive are valid only during the call. */
@@ -40,4 +38,4 @@ struct dotenv_reader {
  * number. reader->entry has then already been called for the preceding lines.
  */
 enum err dotenv_parse(struct str text, const char *file, const struct dotenv_reader *reader,
-                      struct error *error) EA_MUST_CHECK;
+                      struct error *error);

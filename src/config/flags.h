@@ -21,4 +21,4 @@ struct flags_sink {
  * misspelled, the error message suggests the correct name.
  */
 enum err flags_parse(int argc, char **argv, const struct flags_sink *sink, enum config_action *action,
-                     struct error *error) EA_MUST_CHECK;
+                     struct error *error);

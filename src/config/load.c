@@ -442,7 +442,7 @@ static enum err read_file(struct config_loader *loader)
         }
         e = yaml_parse_flat(buf_str(&text), shown, on_yaml_entry, loader, loader->error);
     } else {
-        error_wrap(loader->error, "%s", path->origin);
+        (void)error_wrap(loader->error, "%s", path->origin);
         /* Unlike .env, this file was specified by the user, so a missing file is a configuration error. */
         e = EA_CONFIG;
         if (loader->error != NULL) {

@@ -65,16 +65,16 @@ void option_free(struct option_target *target);
  * EA_CONFIG for an invalid value or an unknown option.
  */
 enum err option_read(struct option_target *const *targets, size_t n, char *const *argv, int *at,
-                     struct error *error) EA_MUST_CHECK;
+                     struct error *error);
 
 /*
  * Fills in each option that was not on the command line, from its environment variable or else its default.
  */
-enum err option_complete(struct option_target *target, char *const *env, struct error *error) EA_MUST_CHECK;
+enum err option_complete(struct option_target *target, char *const *env, struct error *error);
 
 /* Sets the option `key` from another variable, unless that is empty or the user has supplied a value. */
 enum err option_inherit(struct option_target *target, const char *key, const char *variable, char *const *env,
-                        struct error *error) EA_MUST_CHECK;
+                        struct error *error);
 
 /*
  * `values` has only the last value of a repeated option. This returns each of them as it was typed, and NULL after the

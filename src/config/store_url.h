@@ -10,7 +10,7 @@
  *
  * The PostgreSQL store reads its URL directly from store_urls.items[0].
  */
-enum err config_store_apply(struct config *config, struct error *error) EA_MUST_CHECK;
+enum err config_store_apply(struct config *config, struct error *error);
 
 /*
  * Returns true if `text` selects a store by name instead of by URL, such as "embedded:/data". Such a value

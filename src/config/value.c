@@ -11,10 +11,10 @@
 #define NUMBER_BYTES_MAX 32 /* enough for a formatted histogram bound */
 
 /* Enum settings are read and written through an int pointer. */
-_Static_assert(sizeof(enum config_env) == sizeof(int), "an enum is an int");
-_Static_assert(sizeof(enum log_level) == sizeof(int), "an enum is an int");
-_Static_assert(sizeof(enum log_format) == sizeof(int), "an enum is an int");
-_Static_assert(sizeof(enum config_sync) == sizeof(int), "an enum is an int");
+static_assert(sizeof(enum config_env) == sizeof(int), "an enum is an int");
+static_assert(sizeof(enum log_level) == sizeof(int), "an enum is an int");
+static_assert(sizeof(enum log_format) == sizeof(int), "an enum is an int");
+static_assert(sizeof(enum config_sync) == sizeof(int), "an enum is an int");
 
 /*
  * Appends the shortest decimal text that parses back to `v`. Uses an exponent only if nine decimals are not

@@ -27,8 +27,7 @@ const char *config_value_warning(const struct config_row *row, struct str text);
  * A failed call allocates nothing and returns EA_CONFIG, with a message such as "expected an integer from 1
  * to 64". The message never includes the rejected text.
  */
-enum err config_value_parse(const struct config_row *row, struct str text, void *member,
-                            struct error *error) EA_MUST_CHECK;
+enum err config_value_parse(const struct config_row *row, struct str text, void *member, struct error *error);
 
 /*
  * Appends the value in the form that config_value_parse() accepts, with passwords masked. An unset value

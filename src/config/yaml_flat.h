@@ -5,8 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/error.h"
 
 #define YAML_DEPTH_MAX     8
@@ -37,4 +35,4 @@ typedef enum err (*yaml_entry_fn)(void *arg, const struct yaml_entry *entry, str
  * "FILE:LINE:COLUMN".
  */
 enum err yaml_parse_flat(struct str text, const char *file, yaml_entry_fn entry, void *arg,
-                         struct error *error) EA_MUST_CHECK;
+                         struct error *error);

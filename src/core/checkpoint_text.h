@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/str.h"
 
 /* Whether the text is the record of a retired job, which a store deletes when it needs the space. */

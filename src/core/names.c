@@ -1,7 +1,6 @@
 #include "core/names.h"
 
 #include <inttypes.h>
-#include <stdbool.h>
 
 #include "core/message_texts.h"
 

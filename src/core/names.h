@@ -33,16 +33,16 @@
  * Checks that a kind has 1 to 63 characters from A-Z a-z 0-9 . _ -. The caller must replace an empty kind
  * with KIND_DEFAULT first.
  */
-enum err name_check_kind(struct str kind, struct error *error) EA_MUST_CHECK;
+enum err name_check_kind(struct str kind, struct error *error);
 
 /*
  * Checks that an election or candidate name is 1 to 253 bytes of UTF-8 without control characters. `field`
  * names it in the error message.
  */
-enum err name_check(const char *field, struct str name, struct error *error) EA_MUST_CHECK;
+enum err name_check(const char *field, struct str name, struct error *error);
 
 /* Like name_check(), for a name that is to hold a lease. It also rejects NAME_DISPUTED. */
-enum err name_check_holder(const char *field, struct str name, struct error *error) EA_MUST_CHECK;
+enum err name_check_holder(const char *field, struct str name, struct error *error);
 
 /*
  * Returns a candidate's name without the random suffix that the client libraries append: a dot and at least 6
@@ -57,12 +57,10 @@ struct str name_stem(struct str candidate);
 bool name_is_supplied_client(struct str candidate);
 
 /* Checks that min <= v <= max. The error message states the field, the value and the bounds. */
-enum err range_check(const char *field, int64_t v, int64_t min, int64_t max,
-                     struct error *error) EA_MUST_CHECK;
+enum err range_check(const char *field, int64_t v, int64_t min, int64_t max, struct error *error);
 
 /* Like range_check(), for a duration. The error message includes the unit. */
-enum err range_check_ms(const char *field, int64_t v, int64_t min, int64_t max,
-                        struct error *error) EA_MUST_CHECK;
+enum err range_check_ms(const char *field, int64_t v, int64_t min, int64_t max, struct error *error);
 
 /* The full name of an election. The strings are borrowed. */
 struct election_name {

@@ -5,7 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/clock.h"
@@ -41,8 +40,7 @@ size_t election_options_format(const struct election_options *options, char out[
  * Parses the output of election_options_format(). Returns false, and leaves *out unchanged, if the text is
  * malformed or all options are 0.
  */
-bool election_options_parse(struct str text, struct election_options *out)
-    __attribute__((warn_unused_result));
+[[nodiscard]] bool election_options_parse(struct str text, struct election_options *out);
 
 /* A candidate's priority, and the time since which it has been leading or waiting. */
 struct seniority {

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"
@@ -77,4 +76,4 @@ struct peer_message {
 void peer_message_format(const struct peer_message *message, struct buf *out);
 
 /* Returns false if `text` is not a valid peer message. The strings in *out point into `text`. */
-bool peer_message_parse(struct str text, struct peer_message *out) EA_MUST_CHECK;
+[[nodiscard]] bool peer_message_parse(struct str text, struct peer_message *out);

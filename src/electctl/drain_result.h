@@ -2,7 +2,6 @@
 #pragma once
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Whether the lease only records that `electctl run --once` has succeeded. No process renews it. */

@@ -31,7 +31,7 @@ struct http_client_options request_options(struct loop *loop, const struct globa
  * invalid.
  */
 enum err request_open(struct request_client *agent, const struct global_options *global, struct str servers,
-                      int64_t timeout_ms, struct error *error) EA_MUST_CHECK;
+                      int64_t timeout_ms, struct error *error);
 void request_close(struct request_client *agent);
 
 /* Runs the loop for `ms`, or until a blocking request completes. */

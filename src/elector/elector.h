@@ -13,7 +13,7 @@ struct elector;
  * Opens the listeners and the backend. `options` must outlive the elector. Fails with EA_CONFIG,
  * EA_NOT_ENABLED (no cluster configuration), EA_BUSY (a port is in use) or EA_IO.
  */
-enum err elector_new(struct elector **out, const struct options *options, struct error *error) EA_MUST_CHECK;
+enum err elector_new(struct elector **out, const struct options *options, struct error *error);
 
 /* Runs the event loop until SIGTERM or SIGINT. */
 void elector_run(struct elector *elector);

@@ -11,8 +11,8 @@
 
 #define CHECK_INTERVAL_US INT64_C(1000000)
 #define FAILURE_THRESHOLD 3
-#define STARTUP_FAILURES  60 /* The sidecar starts before the application, so early failures are no warning. */
-#define HOST_BYTES        256
+#define STARTUP_FAILURES 60 /* The sidecar starts before the application, so early failures are no warning. */
+#define HOST_BYTES       256
 
 struct health_monitor {
     struct health_options options;

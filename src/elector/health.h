@@ -28,8 +28,7 @@ struct health_options {
 };
 
 /* Starts checking. Returns EA_CONFIG if the URL is invalid. */
-enum err health_open(struct health_monitor **out, const struct health_options *options,
-                     struct error *error) EA_MUST_CHECK;
+enum err health_open(struct health_monitor **out, const struct health_options *options, struct error *error);
 
 /* Stops checking and frees the monitor. Its connection closes in a later loop iteration. */
 void health_close(struct health_monitor *health);

@@ -37,8 +37,7 @@ struct http_api_options {
 };
 
 /* Starts listening on the configured addresses. */
-enum err http_api_open(struct http_api **out, const struct http_api_options *options,
-                       struct error *error) EA_MUST_CHECK;
+enum err http_api_open(struct http_api **out, const struct http_api_options *options, struct error *error);
 
 /* Sends the current leader to every /sse subscriber. */
 void http_api_leader_changed(struct http_api *api);

@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"
@@ -58,7 +57,7 @@ enum options_action { OPTIONS_RUN, OPTIONS_HELP, OPTIONS_VERSION };
  * form. `options` is filled in only if *action is OPTIONS_RUN.
  */
 enum err options_read(struct options *options, int argc, char *const *argv, char *const *env,
-                      enum options_action *action, struct error *error) EA_MUST_CHECK;
+                      enum options_action *action, struct error *error);
 
 /* Appends what --help prints. */
 void options_help(struct buf *out);

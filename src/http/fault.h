@@ -6,12 +6,13 @@
 #pragma once
 
 #include <stddef.h>
+#include <stdint.h>
 
 #include "base/arena.h"
 
 struct http_limits;
 
-enum http_fault {
+enum http_fault : uint8_t {
     FAULT_NONE,
     FAULT_NOT_HTTP,
     FAULT_LONE_LF,

@@ -54,4 +54,4 @@ void router_add(struct router *router, enum http_method method, const char *patt
  * arena.
  */
 enum err router_match(const struct router *router, enum http_method method, struct str path,
-                      struct arena *arena, struct route_match *match, struct error *error) EA_MUST_CHECK;
+                      struct arena *arena, struct route_match *match, struct error *error);

@@ -45,17 +45,16 @@ void kube_items_fini(struct kube_items *items);
  * EA_TOO_LARGE if a limit is exceeded.
  */
 enum err kube_items_feed(struct kube_items *items, struct str bytes,
-                         bool (*on_item)(void *arg, json_t *object), void *arg,
-                         struct error *error) EA_MUST_CHECK;
+                         bool (*on_item)(void *arg, json_t *object), void *arg, struct error *error);
 
 /*
  * Call this after the last byte. Stores the document without its items in *envelope, which the caller
  * releases with json_decref(). Returns EA_PROTOCOL if the document is incomplete.
  */
-enum err kube_items_end(struct kube_items *items, json_t **envelope, struct error *error) EA_MUST_CHECK;
+enum err kube_items_end(struct kube_items *items, json_t **envelope, struct error *error);
 
 /*
  * Parses one complete JSON document. Returns EA_PROTOCOL if it is invalid, too deeply nested or has duplicate
  * keys.
  */
-enum err kube_json_parse(struct str text, json_t **out, struct error *error) EA_MUST_CHECK;
+enum err kube_json_parse(struct str text, json_t **out, struct error *error);

@@ -11,7 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -67,7 +66,7 @@ struct kube_options {
  * Reads the configuration, without connecting. Returns EA_NOT_ENABLED if no cluster configuration was found,
  * and EA_CONFIG if it is invalid or libcurl cannot be loaded.
  */
-enum err kube_open(struct kube **out, const struct kube_options *options, struct error *error) EA_MUST_CHECK;
+enum err kube_open(struct kube **out, const struct kube_options *options, struct error *error);
 
 /* Returns why kube_open() could not load libcurl, or NULL. Call it only after kube_open() has returned. */
 const char *kube_library_error(void);

@@ -56,7 +56,7 @@ void kube_lease_set_owner(struct kube_lease *lease, const char *pod_name, const 
 struct str kube_lease_owner(const struct kube_lease *lease);
 
 /* Returns EA_PROTOCOL if the object is not a Lease or has an invalid or oversized field. */
-enum err kube_lease_decode(struct kube_lease *out, const json_t *object, struct error *error) EA_MUST_CHECK;
+enum err kube_lease_decode(struct kube_lease *out, const json_t *object, struct error *error);
 void kube_lease_encode(const struct kube_lease *lease, struct buf *out);
 
 /* Appends the path of the namespace's Leases. */

@@ -5,8 +5,8 @@
 #include "base/map.h"
 #include "base/mem.h"
 
-_Static_assert((KINDS_SLOTS & (KINDS_SLOTS - 1)) == 0, "slots are found by masking");
-_Static_assert(KINDS_SLOTS > 2 * METRICS_KINDS_MAX, "a probe ends soon");
+static_assert((KINDS_SLOTS & (KINDS_SLOTS - 1)) == 0, "slots are found by masking");
+static_assert(KINDS_SLOTS > 2 * METRICS_KINDS_MAX, "a probe ends soon");
 
 void kinds_init(struct kinds *kinds)
 {

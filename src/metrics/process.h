@@ -1,7 +1,6 @@
 /* Reads the resource usage of this process into the caller's struct. Any thread can call these functions. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct process_stats {

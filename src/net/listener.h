@@ -51,7 +51,7 @@ struct listener_options {
  * Returns EA_IO for other failures.
  */
 enum err listener_open(struct listener **out, struct loop *loop, const struct listener_options *options,
-                       struct error *error) EA_MUST_CHECK;
+                       struct error *error);
 
 /* Starts accepting connections on an inherited socket. Other listeners start automatically. */
 void listener_start(struct listener *listener);

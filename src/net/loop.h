@@ -11,7 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -31,7 +30,7 @@ struct loop_options {
 };
 
 /* Returns EA_IO if the loop cannot be created, usually for lack of file descriptors. */
-enum err loop_new(struct loop **out, const struct loop_options *options, struct error *error) EA_MUST_CHECK;
+enum err loop_new(struct loop **out, const struct loop_options *options, struct error *error);
 
 /*
  * Runs the remaining tasks and frees the loop. Call it on the loop's thread, after loop_run() has returned
@@ -180,7 +179,7 @@ uint8_t *loop_read_buffer(struct loop *loop);
  * The size of the pooled buffers that hold pending output. The loop keeps a few idle ones and frees the rest.
  */
 #define LOOP_CHUNK_BYTES ((size_t)16 * 1024)
-void *loop_chunk_borrow(struct loop *loop) __attribute__((returns_nonnull, warn_unused_result));
+[[nodiscard]] void *loop_chunk_borrow(struct loop *loop) __attribute__((returns_nonnull));
 void loop_chunk_return(struct loop *loop, void *chunk);
 
 /* --- detecting pauses --- */

@@ -10,7 +10,7 @@
  * Creates a stream that owns `fd`, a connected non-blocking socket. If the socket cannot be polled, closes it
  * and returns EA_IO.
  */
-enum err socket_stream_new(struct stream **out, struct loop *loop, int fd, struct error *error) EA_MUST_CHECK;
+enum err socket_stream_new(struct stream **out, struct loop *loop, int fd, struct error *error);
 
 /*
  * Limits how much is read from the stream per loop iteration, so that one client cannot delay the others. See

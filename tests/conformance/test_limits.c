@@ -112,7 +112,7 @@ static void hundreds_of_elections_are_apart_and_listed_once(void **state)
     size_t many = many_for(b);
     struct election_request *questions = mem_zalloc(many * sizeof *questions);
     struct answer *answers = mem_zalloc(many * sizeof *answers);
-    char(*names)[16] = mem_zalloc(many * sizeof *names);
+    char (*names)[16] = mem_zalloc(many * sizeof *names);
     for (unsigned i = 0; i < many; i++) {
         (void)snprintf(names[i], sizeof names[i], "e%03u", i);
         questions[i] = bench_question(b, OP_CAMPAIGN, names[i], names[i]);
@@ -144,7 +144,7 @@ static void hundreds_of_tenures_that_end_at_once_are_told_one_by_one(void **stat
     size_t many = many_for(b);
     struct election_request *questions = mem_zalloc(many * sizeof *questions);
     struct answer *answers = mem_zalloc(many * sizeof *answers);
-    char(*names)[16] = mem_zalloc(many * sizeof *names);
+    char (*names)[16] = mem_zalloc(many * sizeof *names);
     for (unsigned i = 0; i < many; i++) {
         (void)snprintf(names[i], sizeof names[i], "e%03u", i);
         questions[i] = bench_question(b, OP_CAMPAIGN, names[i], "A");

@@ -186,7 +186,7 @@ static void many_tenures_are_back_on_any_number_of_workers(void **state)
     struct bench *b = *state;
     struct election_request *questions = mem_zalloc(MANY * sizeof *questions);
     struct answer *won = mem_zalloc(MANY * sizeof *won);
-    char(*names)[16] = mem_zalloc(MANY * sizeof *names);
+    char (*names)[16] = mem_zalloc(MANY * sizeof *names);
     for (int i = 0; i < MANY; i++) {
         (void)snprintf(names[i], sizeof names[i], "e%03d", i);
         questions[i] = bench_question(b, OP_CAMPAIGN, names[i], names[i]);

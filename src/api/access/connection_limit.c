@@ -10,7 +10,7 @@
 #define SPARE_PER_ADDRESS           2
 #define SPARE_PER_ADDRESS_WITH_AUTH 32
 #define SPARE_TOTAL                 64
-_Static_assert(SPARE_TOTAL <= API_SPARE_CONNECTIONS, "each needs a file descriptor");
+static_assert(SPARE_TOTAL <= API_SPARE_CONNECTIONS, "each needs a file descriptor");
 
 /* How a connection is counted against the limits. Stored in its struct http_caller. */
 enum { NOT_COUNTED, BY_ADDRESS, BY_CALLER, SPARE };

@@ -14,9 +14,9 @@ enum readiness_state readiness_state(const struct api *api);
  * Returns EA_OK if the agent is ready. Otherwise returns EA_LEAVING or EA_UNAVAILABLE, with the cause in
  * `reason`.
  */
-enum err readiness_check(const struct api *api, char reason[API_REASON_BYTES]) EA_MUST_CHECK;
+enum err readiness_check(const struct api *api, char reason[API_REASON_BYTES]);
 /* The same, without regard to a shutdown. */
-enum err readiness_check_store(const struct api *api, char reason[API_REASON_BYTES]) EA_MUST_CHECK;
+enum err readiness_check_store(const struct api *api, char reason[API_REASON_BYTES]);
 
 /* Notifies every worker that readiness may have changed. */
 void readiness_changed(struct api *api);

@@ -19,7 +19,7 @@
  * The arena that jansson allocates from while json_decode() runs on this thread. It is a thread-local
  * variable because jansson passes no context to its allocator.
  */
-static _Thread_local struct arena *parse_arena;
+static thread_local struct arena *parse_arena;
 
 static void *parse_alloc(size_t n)
 {
@@ -314,7 +314,7 @@ enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *assig
      * Parsed JSON takes up to fifty times as much memory as its text. Parse into a temporary arena, because
      * the caller's arena may not be freed until a long-lived stream ends.
      */
-    _Alignas(16) char buffer[PARSE_BYTES];
+    alignas(16) char buffer[PARSE_BYTES];
     struct arena values;
     arena_init(&values, buffer, sizeof buffer);
     parse_arena = &values;

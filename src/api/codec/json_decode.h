@@ -29,11 +29,11 @@ void json_decode_setup(void);
  * equal. On return, the mask also marks the fields that the body has set.
  */
 enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *assigned, struct arena *arena,
-                     struct error *error) EA_MUST_CHECK;
+                     struct error *error);
 
 /*
  * Like json_decode(), for a form-encoded query such as "page_size=10&page_token=a+b". Errors begin with
  * "query: ".
  */
 enum err json_decode_query(ProtobufCMessage *message, struct str query, uint64_t *assigned,
-                           struct arena *arena, struct error *error) EA_MUST_CHECK;
+                           struct arena *arena, struct error *error);

@@ -21,7 +21,7 @@ ProtobufCMessage *protobuf_new(const ProtobufCMessageDescriptor *type, struct ar
 
 /* Decodes a message. Invalid input fails with EA_INVALID, and the error names the field if possible. */
 enum err protobuf_unpack(const ProtobufCMessageDescriptor *type, struct str bytes, struct arena *arena,
-                         ProtobufCMessage **out, struct error *error) EA_MUST_CHECK;
+                         ProtobufCMessage **out, struct error *error);
 
 /* Encodes the message into `buffer` if it fits, and otherwise into the arena. */
 struct str protobuf_pack(const ProtobufCMessage *message, struct arena *arena, char *buffer,
@@ -36,7 +36,7 @@ const ProtobufCFieldDescriptor *protobuf_field(const ProtobufCMessageDescriptor 
  * would match a field if case, underscores and hyphens were ignored.
  */
 enum err protobuf_json_field(const ProtobufCMessageDescriptor *type, struct str name,
-                             const ProtobufCFieldDescriptor **out, struct error *error) EA_MUST_CHECK;
+                             const ProtobufCFieldDescriptor **out, struct error *error);
 
 /*
  * Returns the value of the string field with this name. The result's `p` is NULL if the message has no such
@@ -46,11 +46,11 @@ struct str protobuf_get_text(const ProtobufCMessage *message, struct str name);
 
 /* Sets a string field to a copy of `text`. Fails with EA_INVALID for invalid UTF-8 or a NUL byte. */
 enum err protobuf_set_text(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, struct str text,
-                           struct arena *arena, struct error *error) EA_MUST_CHECK;
+                           struct arena *arena, struct error *error);
 
 /* Sets an int32 or int64 field. Fails with EA_INVALID if the value is out of range. */
 enum err protobuf_set_int(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, int64_t value,
-                          struct error *error) EA_MUST_CHECK;
+                          struct error *error);
 
 void protobuf_set_bool(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, bool value);
 

@@ -10,7 +10,7 @@
 
 static void send_event(struct hold_session *session, PB(HoldResponse) * response)
 {
-    char block[EVENT_BYTES] __attribute__((aligned(16)));
+    alignas(16) char block[EVENT_BYTES];
     struct arena arena;
     struct api_call *call = session->call;
     response->heartbeat = session->heartbeat;

@@ -70,7 +70,7 @@ enum session_ending {
     CODE(DRAIN_TIMEOUT, "the drain timed out")                      \
     CODE(MOVED, "the lease moved to another stream")
 
-enum hold_code {
+enum hold_code : uint8_t {
 #define CODE(name, reason) HOLD_CODE_##name,
     HOLD_CODES(CODE)
 #undef CODE
@@ -123,7 +123,7 @@ struct hold_session {
     bool is_busy;
     bool owes_reply; /* True if the reply to the last heartbeat is waiting for a renewal to complete. */
     bool has_retried_pass;
-    uint8_t drain_code; /* The enum hold_code of the last drain. */
+    enum hold_code drain_code; /* The code of the last drain. */
     bool fast_release;
     char texts[]; /* Holds the null-terminated strings of waiter.candidacy and `metadata`. */
 };

@@ -49,7 +49,7 @@ static struct observe_change *encode(PB(ElectionEvent) message, struct change_id
 
 struct observe_change *change_new(const struct change_fields *fields)
 {
-    char block[BLOCK_BYTES] __attribute__((aligned(16)));
+    alignas(16) char block[BLOCK_BYTES];
     char time[WALL_TEXT_BYTES];
     struct arena arena;
     arena_init(&arena, block, sizeof block);
@@ -70,7 +70,7 @@ struct observe_change *change_new(const struct change_fields *fields)
 
 struct observe_change *change_with_id(const struct observe_change *change, struct change_id id)
 {
-    char block[BLOCK_BYTES] __attribute__((aligned(16)));
+    alignas(16) char block[BLOCK_BYTES];
     struct arena arena;
     ProtobufCMessage *message = NULL;
     arena_init(&arena, block, sizeof block);

@@ -176,7 +176,7 @@ static void on_message(struct grpc_call *grpc, struct str message)
     struct reflection *stream = grpc->user;
     /* Use a temporary arena, so that a long-lived stream does not accumulate memory. */
     struct arena arena;
-    char buffer[1024] __attribute__((aligned(16)));
+    alignas(16) char buffer[1024];
     arena_init(&arena, buffer, sizeof buffer);
     size_t backlog = 0;
     struct error error = ERROR_NONE;

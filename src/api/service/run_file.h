@@ -9,7 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/error.h"
@@ -17,7 +16,7 @@
 #define RUN_FILE_REFERENCE_BYTES 64 /* Including the NUL. */
 
 /* Returns EA_NOT_FOUND if the run has ended, EA_DENIED if its process cannot be inspected, or EA_IO. */
-enum err run_file_check(const char *reference) EA_MUST_CHECK;
+enum err run_file_check(const char *reference);
 
 /* Returns whether the file is open, and shows that the function has returned. */
 bool run_file_has_returned(const char *reference);

@@ -14,7 +14,7 @@ bool sse_call_is_requested(const struct exchange *ex);
  * is invalid.
  */
 enum err sse_call_read(ProtobufCMessage *request, const struct exchange *ex, struct arena *arena,
-                       struct error *error) EA_MUST_CHECK;
+                       struct error *error);
 
 /*
  * Implements call_protocol.send_event for REST. The first event begins the response and starts the

@@ -31,7 +31,7 @@ struct str shard_name_format(const struct shard_name *name, struct arena *arena)
 int shard_count_parse(struct str text);
 
 /* Validates a group name. Fails with EA_INVALID. */
-enum err shard_group_check(struct str group, struct error *error) EA_MUST_CHECK;
+enum err shard_group_check(struct str group, struct error *error);
 
 /*
  * Returns the cursor (`after`) for the next OP_LIST or ListLeaders request that lists a group's elections.

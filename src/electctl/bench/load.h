@@ -8,8 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/buf.h"
 #include "base/error.h"
 
@@ -57,21 +55,20 @@ struct load_options {
 };
 
 /* Connects all clients. Returns EA_IO if a connection fails. */
-enum err load_open(struct load_generator **out, const struct load_options *options,
-                   struct error *error) EA_MUST_CHECK;
+enum err load_open(struct load_generator **out, const struct load_options *options, struct error *error);
 void load_close(struct load_generator *load);
 
 /*
  * Runs until load_now() reaches `until_ns` or all clients are finished. Fails if the server is unreachable or
  * violates the protocol.
  */
-enum err load_run(struct load_generator *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
+enum err load_run(struct load_generator *load, int64_t until_ns, struct error *error);
 
 /* Like load_run(), but sends no new requests and returns when none is in flight. */
-enum err load_drain(struct load_generator *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
+enum err load_drain(struct load_generator *load, int64_t until_ns, struct error *error);
 
 /* Keeps the connections open until `until_ns`, by responding to the server's pings. */
-enum err load_listen(struct load_generator *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
+enum err load_listen(struct load_generator *load, int64_t until_ns, struct error *error);
 
 unsigned load_in_flight(const struct load_generator *load);
 int64_t load_now(void); /* Returns CLOCK_MONOTONIC in nanoseconds. */

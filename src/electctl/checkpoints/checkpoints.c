@@ -125,7 +125,7 @@ int command_checkpoints(const struct invocation *invocation)
                             "--kind: not supported by import, because each entry has a kind");
         }
     } else if ((kind == NULL || name_check_kind(str_of(kind), &error) == EA_OK) && name != NULL) {
-        (void)!name_check("name", str_of(name), &error);
+        (void)name_check("name", str_of(name), &error);
     }
     return error.code != EA_OK ? command_fail(&error) : subcommand->run(invocation);
 }

@@ -15,8 +15,7 @@
  * Sets invocation->destination, and completes the store options for it. Fails with EA_CONFIG if the destination is
  * missing or ambiguous. A conflict between options is reported later, by settings_for_destination().
  */
-enum err destination_resolve(struct invocation *invocation, char *const *env,
-                             struct error *error) EA_MUST_CHECK;
+enum err destination_resolve(struct invocation *invocation, char *const *env, struct error *error);
 
 /* Whether the command takes its path for a store. On that path, a conflict fails when the store is opened. */
 bool destination_is_store(enum destination destination);

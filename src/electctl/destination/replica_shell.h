@@ -10,9 +10,8 @@ bool replica_shell_has_store(char *const *env);
  * Fills in the store options from EA_STORE and the related variables. Options and ELECTCTL_ variables keep their
  * values. Fails with EA_CONFIG.
  */
-enum err replica_shell_apply(struct invocation *invocation, char *const *env,
-                             struct error *error) EA_MUST_CHECK;
+enum err replica_shell_apply(struct invocation *invocation, char *const *env, struct error *error);
 
 /* Fails with EA_CONFIG if the store options select the agent's store, but lack the agent's key prefix. */
 enum err replica_shell_check_prefix(const struct invocation *invocation, char *const *env,
-                                    struct error *error) EA_MUST_CHECK;
+                                    struct error *error);

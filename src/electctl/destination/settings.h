@@ -9,14 +9,14 @@
 
 /* Initializes `config` from the store and TLS options. config->store is NULL if no store is configured. */
 enum err settings_for_store(struct election_config *config, const struct invocation *invocation,
-                            struct error *error) EA_MUST_CHECK;
+                            struct error *error);
 
 /*
  * Initializes `config` for invocation->destination. On success, exactly one of config->store and
  * config->agent is set. `agent` is the value of --agent, or NULL. Prints any warnings about the store's URL.
  */
 enum err settings_for_destination(struct election_config *config, const struct invocation *invocation,
-                                  const char *agent, struct error *error) EA_MUST_CHECK;
+                                  const char *agent, struct error *error);
 
 /*
  * Copies `message`, which comes from libelection or a store, to `out`. Each setting name in the message is

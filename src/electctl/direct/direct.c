@@ -128,7 +128,7 @@ void direct_publish(struct direct *direct, const struct peer_message *message)
 
 static enum err submit(struct direct *direct, const struct election_request *request, enum election_op op)
 {
-    char block[2048] __attribute__((aligned(16)));
+    alignas(16) char block[2048];
     struct arena arena;
     struct election_request *copy = &direct->request;
     arena_init(&arena, block, sizeof block);

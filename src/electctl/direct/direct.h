@@ -25,8 +25,7 @@ enum direct_access {
  * here. Instead, each later request fails with the cause.
  */
 enum err direct_open(struct direct **out, const struct invocation *invocation,
-                     const struct election_config *config, enum direct_access access,
-                     struct error *error) EA_MUST_CHECK;
+                     const struct election_config *config, enum direct_access access, struct error *error);
 void direct_close(struct direct *direct);
 
 /* True if a request has found data. If none has, it scans a Redis store that has no ID. */

@@ -62,7 +62,7 @@ static void add_leader(struct store_watch *watch, struct str kind, const char *l
                                    .election = str_of(object_text(lease, "election")),
                                    .leader = str_of(leader),
                                    .metadata = str_of(object_text(lease, "metadata"))};
-    (void)!str_to_u64(str_of(object_text(lease, "token")), &event.token);
+    (void)str_to_u64(str_of(object_text(lease, "token")), &event.token);
     (void)json_array_append_new(watch->snapshot, direct_json_event("leads", &event));
 }
 

@@ -1,8 +1,6 @@
 /* Parses samples in the Prometheus text format. Stateless; a sample points into the parsed text. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/str.h"
 
 #define SAMPLE_LABEL_BYTES 256

@@ -16,11 +16,10 @@ struct jobs_campaign {
  * Campaigns once. Sets *retry_at to 0 if the command has the lease, and otherwise to the time of the next campaign.
  * Fails with EA_HELD if the lease is unavailable and the command cannot wait, as after the deadline.
  */
-enum err jobs_lease_acquire(struct ctl_job *job, struct jobs_campaign how,
-                            struct mono *retry_at) EA_MUST_CHECK;
+enum err jobs_lease_acquire(struct ctl_job *job, struct jobs_campaign how, struct mono *retry_at);
 
 /* Stores job->record. Fails with EA_HELD if the lease has ended. */
-enum err jobs_lease_write(struct ctl_job *job) EA_MUST_CHECK;
+enum err jobs_lease_write(struct ctl_job *job);
 
 /* Resigns, unless the lease was taken from a running replica. Keeps the previous response. */
 void jobs_lease_release(struct ctl_job *job);

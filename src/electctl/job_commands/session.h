@@ -50,7 +50,7 @@ void jobs_session_sleep(struct jobs_session *session, int64_t ms);
 enum err jobs_submit(struct ctl_job *job, struct election_request request);
 
 /* Reads job->record. Fails with EA_NOT_FOUND if the election is not a job. */
-enum err jobs_read(struct ctl_job *job) EA_MUST_CHECK;
+enum err jobs_read(struct ctl_job *job);
 
 enum jobs_lease_state { JOBS_LEASE_VACANT, JOBS_LEASE_BLOCKED, JOBS_LEASE_OF_ELECTCTL, JOBS_LEASE_OF_RUNNER };
 
@@ -58,7 +58,7 @@ enum jobs_lease_state { JOBS_LEASE_VACANT, JOBS_LEASE_BLOCKED, JOBS_LEASE_OF_ELE
 enum jobs_lease_state jobs_lease_state(const struct ctl_response *response);
 
 /* Reads the state of the lease, and then the record. */
-enum err jobs_read_progress(struct ctl_job *job, enum jobs_lease_state *lease) EA_MUST_CHECK;
+enum err jobs_read_progress(struct ctl_job *job, enum jobs_lease_state *lease);
 
 /*
  * Whether to continue after a request with this result. Without --wait, an outage is tolerated for a limited

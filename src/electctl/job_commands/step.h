@@ -40,7 +40,7 @@ struct jobs_step {
  * Sends the requests of the current phase, and sets `phase` and `due`. After an error, the phase can be repeated.
  * `is_alone` is true if no other job is waiting.
  */
-enum err jobs_step_advance(struct jobs_step *step, bool is_alone) EA_MUST_CHECK;
+enum err jobs_step_advance(struct jobs_step *step, bool is_alone);
 
 /* Restarts a completed pause that has lost more than a tenth of its duration, and returns whether it did. */
 bool jobs_step_renew(struct jobs_step *step);

@@ -64,7 +64,7 @@ bool pause_child_has_signal(void)
     return atomic_load(&pending) != 0;
 }
 
-static _Noreturn void execute(char *const *argv, char *const *env, const sigset_t *mask)
+[[noreturn]] static void execute(char *const *argv, char *const *env, const sigset_t *mask)
 {
     static const char message[] = "electctl: cannot execute the command; check its interpreter\n";
     for (size_t i = 0; i < ARRAY_LENGTH(numbers); i++) {

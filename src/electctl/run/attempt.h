@@ -28,7 +28,7 @@ struct run_attempt {
  * the decision's warnings, unless an earlier call has logged warnings. Blocks for up to 3 seconds. Fails with
  * EA_CORRUPT if the checkpoint is not a job record.
  */
-enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES]);
 
 /*
  * Lists a retired job again if this invocation skips it or finds it paused, as a start would. A job that was retired
@@ -40,8 +40,7 @@ void attempt_restore(struct run_attempt *attempt, uint64_t token);
  * Records the start before the command runs, so that the attempt counts even if this host dies. A failed write is
  * retried for 5 seconds, and during an outage for up to one term.
  */
-enum err attempt_begin(struct run_attempt *attempt, uint64_t token,
-                       char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[ELECTION_TEXT_BYTES]);
 
 /*
  * Takes back the start that attempt_begin() may have recorded, because the command will not be started. Call it
@@ -54,7 +53,7 @@ void attempt_withdraw(struct run_attempt *attempt);
  * so another host can still run the job. Blocks for up to 3 seconds.
  */
 enum err attempt_record_spawn_error(struct run_attempt *attempt, uint64_t token,
-                                    char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+                                    char reason[ELECTION_TEXT_BYTES]);
 
 /*
  * Stores the attempt's result in the job's record, and logs a failed attempt. If the attempt succeeded, the

@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <time.h>
 
@@ -33,7 +32,7 @@ struct cron {
 };
 
 /* Returns EA_CONFIG if the expression is invalid or matches no date. */
-enum err cron_parse(struct str text, struct cron *out, struct error *error) EA_MUST_CHECK;
+enum err cron_parse(struct str text, struct cron *out, struct error *error);
 
 /*
  * cron_next() finds the first scheduled time after `t`. cron_previous() finds the last one before `t`. Both
@@ -46,8 +45,8 @@ enum err cron_parse(struct str text, struct cron *out, struct error *error) EA_M
  *   - Otherwise, a job whose time is skipped runs at the moment of the change. A job whose time is
  *     repeated runs only once.
  */
-bool cron_next(const struct cron *cron, time_t t, time_t *out) EA_MUST_CHECK;
-bool cron_previous(const struct cron *cron, time_t t, time_t *out) EA_MUST_CHECK;
+[[nodiscard]] bool cron_next(const struct cron *cron, time_t t, time_t *out);
+[[nodiscard]] bool cron_previous(const struct cron *cron, time_t t, time_t *out);
 
 /*
  * Returns the shortest interval between two scheduled times, or one day if all intervals are longer. Daylight

@@ -26,7 +26,7 @@ struct deadlines {
  * Returns EA_CONFIG if `kill_after_ms` is too long for the term.
  */
 enum err deadlines_plan(struct deadlines *deadlines, int64_t term_ms, int64_t kill_after_ms,
-                        struct error *error) EA_MUST_CHECK;
+                        struct error *error);
 
 /* Returns when to send SIGKILL, given that the lease deadline is `left_ms` after `now`. */
 struct mono deadlines_kill_at(const struct deadlines *deadlines, struct mono now, int64_t left_ms);

@@ -5,7 +5,6 @@
 #pragma once
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "electctl/run/run.h"
 #include "election.h"

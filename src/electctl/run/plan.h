@@ -41,8 +41,8 @@ struct job_plan {
  * finds fewer.
  */
 void plan_once_per(struct job_plan *plan, struct wall invoked, int64_t length_s);
-bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron *cron,
-                   const char *expression) EA_MUST_CHECK;
+[[nodiscard]] bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron *cron,
+                                 const char *expression);
 
 enum plan_action {
     PLAN_RUN,

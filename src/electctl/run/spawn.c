@@ -79,7 +79,7 @@ static void redirect_to_null(void)
 /*
  * Runs between fork and exec. The parent has threads, so only async-signal-safe functions are allowed here.
  */
-static _Noreturn void exec_child(const struct spawn *spawn, pid_t parent, int error_pipe)
+[[noreturn]] static void exec_child(const struct spawn *spawn, pid_t parent, int error_pipe)
 {
     (void)setpgid(0, 0);
     if (spawn->group != NULL) {

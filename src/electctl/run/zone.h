@@ -10,7 +10,7 @@
  * Checks that `name`, a value of TZ, is a zone file or a POSIX rule. Returns EA_CONFIG if it is neither. NULL
  * means the system's zone.
  */
-enum err zone_check(const char *name, struct error *error) EA_MUST_CHECK;
+enum err zone_check(const char *name, struct error *error);
 
 /* Returns true for a name such as GMT+3, which is behind UTC as a POSIX rule, but ahead of UTC in Java. */
 bool zone_has_ambiguous_sign(const char *name);

@@ -1,7 +1,6 @@
 /* Parses and formats server addresses, in memory that the caller owns. Performs no I/O; any thread. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"
@@ -24,7 +23,7 @@ struct http_endpoint {
  * Returns EA_CONFIG for an invalid entry. The error message quotes the entry but omits any password in it.
  */
 enum err http_endpoints_parse(struct http_endpoint endpoints[HTTP_ENDPOINTS_MAX], unsigned *n,
-                              struct str list, uint16_t port, struct error *error) EA_MUST_CHECK;
+                              struct str list, uint16_t port, struct error *error);
 
 /* Appends "host:port", "[::1]:port" or "unix:/path". */
 void http_endpoint_format(const struct http_endpoint *endpoint, struct buf *out);

@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include <llhttp.h>
 
 #include "base/error.h"
@@ -41,17 +39,16 @@ void http_response_parser_init(struct http_response_parser *parser,
  * Parses more input. Returns EA_PROTOCOL if it is not valid HTTP. Must not be called after an error or once
  * the response is complete.
  */
-enum err http_response_parser_read(struct http_response_parser *parser, struct str bytes) EA_MUST_CHECK;
+enum err http_response_parser_read(struct http_response_parser *parser, struct str bytes);
 
 /*
  * An alternative to http_response_parser_read() for callers that need only the status code. Sets `complete`
  * as soon as the status code has arrived. The rest of the response is not validated.
  */
-enum err http_response_parser_read_status(struct http_response_parser *parser,
-                                          struct str bytes) EA_MUST_CHECK;
+enum err http_response_parser_read_status(struct http_response_parser *parser, struct str bytes);
 
 /*
  * Call this when the server has closed the connection, which ends a body that has no declared length. Returns
  * EA_CLOSED if the response is incomplete.
  */
-enum err http_response_parser_finish(struct http_response_parser *parser) EA_MUST_CHECK;
+enum err http_response_parser_finish(struct http_response_parser *parser);

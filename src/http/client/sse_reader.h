@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/buf.h"
 #include "base/error.h"
 #include "http/sse.h"
@@ -30,4 +28,4 @@ void sse_reader_fini(struct sse_reader *reader);
  * the callback returns false. Returns EA_TOO_LARGE if an event exceeds SSE_READER_BYTES_MAX.
  */
 enum err sse_reader_read(struct sse_reader *reader, struct str bytes,
-                         bool (*event)(void *user, const struct sse_event *event), void *user) EA_MUST_CHECK;
+                         bool (*event)(void *user, const struct sse_event *event), void *user);

@@ -14,4 +14,4 @@
  * caller frees it with mem_free(). Returns EA_CORRUPT for invalid data, or EA_TOO_LARGE if the result exceeds
  * `limit` bytes.
  */
-enum err grpc_gunzip(struct str message, size_t limit, char **out, size_t *n) EA_MUST_CHECK;
+enum err grpc_gunzip(struct str message, size_t limit, char **out, size_t *n);

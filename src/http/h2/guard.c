@@ -31,8 +31,8 @@ static uint32_t add_capped(uint32_t allowance, int64_t by, uint32_t max)
 static void refill(struct h2_guard *guard, struct mono now)
 {
     const int64_t grain_us = SECOND_US / H2_GUARD_OVERHEAD_PER_SECOND;
-    _Static_assert(H2_GUARD_RESETS_PER_SECOND == H2_GUARD_OVERHEAD_PER_SECOND,
-                   "one grain of time adds one of each");
+    static_assert(H2_GUARD_RESETS_PER_SECOND == H2_GUARD_OVERHEAD_PER_SECOND,
+                  "one grain of time adds one of each");
     int64_t grains = mono_sub(now, guard->last_refill) / grain_us;
     if (grains > 0) {
         guard->last_refill = mono_add_us(guard->last_refill, grains * grain_us);

@@ -42,7 +42,7 @@
  */
 #define H2_GUARD_SETTINGS_COST 10
 
-enum h2_violation {
+enum h2_violation : uint8_t {
     H2_NO_VIOLATION,
     H2_TOO_MANY_PINGS,
     H2_TOO_MANY_RESETS,

@@ -1,7 +1,7 @@
 #include "http/h2/mem.h"
 
 #include <assert.h>
-#include <stdalign.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -90,7 +90,7 @@ static void *h2_calloc(size_t count, size_t n, void *user)
 {
     struct h2_session_mem *session_mem = user;
     size_t total = 0;
-    if (__builtin_mul_overflow(count, n, &total)) {
+    if (ckd_mul(&total, count, n)) {
         return NULL;
     }
     return block_alloc(session_mem->mem, total, true);

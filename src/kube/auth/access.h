@@ -61,7 +61,7 @@ struct kube_access {
  * Call kube_access_fini() even after a failure.
  */
 enum err kube_access_load(struct kube_access *access, const struct kube_options *options,
-                          struct error *error) EA_MUST_CHECK;
+                          struct error *error);
 void kube_access_fini(struct kube_access *access);
 
 /* Returns the value of an environment variable, or NULL. */
@@ -70,13 +70,12 @@ const char *kube_env(const struct kube_options *options, const char *name);
 /*
  * Reads a regular file into *out, which the caller releases. Fails with EA_NOT_FOUND, EA_TOO_LARGE or EA_IO.
  */
-enum err kube_read_file(const char *path, size_t max_bytes, struct buf *out,
-                        struct error *error) EA_MUST_CHECK;
+enum err kube_read_file(const char *path, size_t max_bytes, struct buf *out, struct error *error);
 
 /*
  * Decodes base64, ignoring white space, and appends the bytes to *out. Returns false if the text is invalid.
  */
-bool kube_base64_decode(struct str text, struct buf *out) EA_MUST_CHECK;
+[[nodiscard]] bool kube_base64_decode(struct str text, struct buf *out);
 
 /* Like buf_fini(), but first overwrites the memory, which may hold a secret. */
 void kube_wipe(struct buf *buf);
@@ -91,4 +90,4 @@ struct kubeconfig_text {
 };
 /* Fills `access` from the current context. Earlier files override later ones. Fails with EA_CONFIG. */
 enum err kubeconfig_read(struct kube_access *access, const struct kubeconfig_text *texts, size_t n,
-                         struct error *error) EA_MUST_CHECK;
+                         struct error *error);

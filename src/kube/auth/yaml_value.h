@@ -14,8 +14,7 @@
  * Loads the first nonempty document, or an empty one if there is none. `name` is used in error messages.
  * Fails with EA_CONFIG. On success, release `doc` with yaml_document_delete().
  */
-enum err kube_yaml_load(yaml_document_t *doc, struct str text, const char *name,
-                        struct error *error) EA_MUST_CHECK;
+enum err kube_yaml_load(yaml_document_t *doc, struct str text, const char *name, struct error *error);
 
 /* Returns the text of a scalar, or an empty string for any other node. */
 struct str kube_yaml_scalar(const yaml_node_t *node);
@@ -30,4 +29,4 @@ yaml_node_t *kube_yaml_child(yaml_document_t *doc, yaml_node_t *node, const char
 json_t *kube_yaml_json(yaml_document_t *doc, yaml_node_t *node);
 
 /* Parses true/false, yes/no or on/off, ignoring case. Returns false for any other text. */
-bool kube_yaml_bool(struct str text, bool *out) EA_MUST_CHECK;
+[[nodiscard]] bool kube_yaml_bool(struct str text, bool *out);

@@ -173,7 +173,7 @@ bool kube_easy_set_up(struct kube_transfer *transfer);
  * EA_AGAIN while the plugin is running. When the plugin finishes, kube_transfers_resume() or
  * kube_transfers_fail() is called. Any other result is a failure.
  */
-enum err kube_credential_get(struct kube *kube, struct error *error) EA_MUST_CHECK;
+enum err kube_credential_get(struct kube *kube, struct error *error);
 /* Call this after a 401, so that the next kube_credential_get() reloads the credential. */
 void kube_credential_invalidate(struct kube *kube);
 void kube_credential_fini(struct kube *kube);
@@ -186,7 +186,7 @@ struct kube_plugin_output {
 };
 /* Parses an ExecCredential, without I/O. Returns EA_PROTOCOL if it is invalid. */
 enum err kube_plugin_parse_output(struct str json, const char *api_version, struct wall now,
-                                  struct kube_plugin_output *out, struct error *error) EA_MUST_CHECK;
+                                  struct kube_plugin_output *out, struct error *error);
 void kube_plugin_output_fini(struct kube_plugin_output *output);
 void kube_credential_exec_done(struct kube *kube, enum err err, struct str output, const struct error *error);
 
@@ -202,13 +202,12 @@ void kube_exec_cancel(struct kube_exec *exec);
  * Determines the host to connect to. A proxy in the kubeconfig overrides a proxy in the environment. Without
  * a proxy, the host is the API server. Returns EA_CONFIG if a URL is invalid.
  */
-enum err kube_resolver_init(struct kube *kube, const struct kube_options *options,
-                            struct error *error) EA_MUST_CHECK;
+enum err kube_resolver_init(struct kube *kube, const struct kube_options *options, struct error *error);
 /*
  * Returns EA_OK if the host's addresses are cached. EA_AGAIN means that a DNS lookup is running and that
  * kube_transfers_resume() or kube_transfers_fail() will be called. Any other result is a failure.
  */
-enum err kube_resolver_get(struct kube *kube, struct error *error) EA_MUST_CHECK;
+enum err kube_resolver_get(struct kube *kube, struct error *error);
 /* Call this after a failed connection, so that the next request resolves the host again. */
 void kube_resolver_invalidate(struct kube *kube);
 void kube_resolver_cancel(struct kube *kube);

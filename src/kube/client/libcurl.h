@@ -18,13 +18,13 @@
 
 /* libcurl.easy_init is curl_easy_init, and so on. Valid after libcurl_load() has succeeded. */
 extern struct libcurl {
-#define F(name) __typeof__(curl_##name) *(name);
+#define F(name) typeof(curl_##name) *(name);
     LIBCURL_FUNCTIONS(F)
 #undef F
 } libcurl;
 
 /* Loads the library once. Any thread may call this. */
-enum err libcurl_load(struct error *error) EA_MUST_CHECK;
+enum err libcurl_load(struct error *error);
 
 /* The loaded library can be older than the header: RHEL 9 has 7.76, and Ubuntu 22.04 has 7.81. */
 bool libcurl_is_at_least(unsigned major, unsigned minor);

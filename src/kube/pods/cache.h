@@ -27,4 +27,4 @@ bool cache_get_view(struct kube_cache *cache, const char *ns, struct cache_view 
  * would send.
  */
 enum err cache_find_deployment(const struct cache_view *view, const struct kube_pods_query *query,
-                               json_t **deployment, struct error *error) EA_MUST_CHECK;
+                               json_t **deployment, struct error *error);

@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 
-enum operator{ OP_IN, OP_NOT_IN, OP_EXISTS, OP_DOES_NOT_EXIST, OPERATORS };
+enum operator { OP_IN, OP_NOT_IN, OP_EXISTS, OP_DOES_NOT_EXIST, OPERATORS };
 
 static const char *const operators[OPERATORS] = {"In", "NotIn", "Exists", "DoesNotExist"};
 

@@ -15,7 +15,7 @@
  * Appends the selector to *out as NUL-terminated text, such as "app=web,tier in (a,b),!old". Returns
  * EA_PROTOCOL if the selector is invalid. An empty selector is invalid, because a Deployment cannot have one.
  */
-enum err selector_text(const json_t *selector, struct buf *out, struct error *error) EA_MUST_CHECK;
+enum err selector_text(const json_t *selector, struct buf *out, struct error *error);
 
 /*
  * Returns true if the selector matches these labels, which may be NULL. The selector must have been validated

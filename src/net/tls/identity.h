@@ -17,7 +17,7 @@ struct tls_identity;
  * `owner` and the file names are copied. Returns EA_CONFIG if a file cannot be loaded.
  */
 enum err tls_identity_new(struct tls_identity **out, const struct tls_options *options, const char *owner,
-                          struct error *error) EA_MUST_CHECK;
+                          struct error *error);
 void tls_identity_free(struct tls_identity *identity); /* Accepts NULL. */
 
 /*
@@ -32,4 +32,4 @@ struct tls_context *tls_identity_acquire(struct tls_identity *identity);
 void tls_identity_reload(struct tls_identity *identity);
 
 /* Returns EA_CONFIG if the certificate in use has expired. */
-enum err tls_identity_check_expiry(struct tls_identity *identity, struct error *error) EA_MUST_CHECK;
+enum err tls_identity_check_expiry(struct tls_identity *identity, struct error *error);

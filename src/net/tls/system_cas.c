@@ -3,7 +3,6 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <openssl/x509.h>
-#include <stdbool.h>
 #include <unistd.h>
 
 #include "base/mem.h"

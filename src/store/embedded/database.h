@@ -6,7 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/error.h"
@@ -21,8 +20,7 @@ struct database_txn;
  * survives a crash of the process but not of the host. Fails with EA_FULL if the disk may be full, and
  * otherwise with EA_IO.
  */
-enum err database_new(struct database **out, const char *path, size_t bytes, bool sync,
-                      struct error *error) EA_MUST_CHECK;
+enum err database_new(struct database **out, const char *path, size_t bytes, bool sync, struct error *error);
 
 /* Closes the database without syncing it. */
 void database_free(struct database *db);
@@ -36,17 +34,17 @@ void database_renamed(struct database *db, const char *path);
  * the LMDB environment.
  */
 enum err database_write(struct database *db, enum err (*fill)(struct database_txn *txn, void *arg), void *arg,
-                        struct error *error) EA_MUST_CHECK;
+                        struct error *error);
 
 /*
  * Store or delete a key. Only a `fill` callback of database_write() may call these functions, and it must
  * return their errors. Deleting a missing key succeeds.
  */
-enum err database_put(struct database_txn *txn, struct str key, struct str value) EA_MUST_CHECK;
-enum err database_delete(struct database_txn *txn, struct str key) EA_MUST_CHECK;
+enum err database_put(struct database_txn *txn, struct str key, struct str value);
+enum err database_delete(struct database_txn *txn, struct str key);
 
 /* Flushes all commits to disk, regardless of the `sync` mode. */
-enum err database_sync(struct database *db, struct error *error) EA_MUST_CHECK;
+enum err database_sync(struct database *db, struct error *error);
 
 void database_set_sync(struct database *db, bool sync);
 
@@ -54,4 +52,4 @@ void database_set_sync(struct database *db, bool sync);
 enum err database_for_each(struct database *db,
                            enum err (*visit)(void *arg, struct str key, struct str value,
                                              struct error *error),
-                           void *arg, struct error *error) EA_MUST_CHECK;
+                           void *arg, struct error *error);

@@ -24,4 +24,4 @@ struct embedded_seams {
  * unusable, or EA_IO.
  */
 enum err embedded_open(struct store **out, const struct store_options *options,
-                       const struct embedded_seams *seams, struct error *error) EA_MUST_CHECK;
+                       const struct embedded_seams *seams, struct error *error);

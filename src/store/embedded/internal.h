@@ -16,7 +16,6 @@
 #pragma once
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/map.h"
@@ -158,7 +157,7 @@ void embedded_report_write_state(struct embedded_worker *worker, const char *rea
 /* --- worker.c --- */
 
 enum err embedded_worker_init(struct embedded_worker *worker, struct embedded *store, unsigned index,
-                              struct error *error) EA_MUST_CHECK;
+                              struct error *error);
 void embedded_worker_restore(struct embedded_worker *worker, struct mono now,
                              const struct stored_lease *record);
 /* Applies one journal entry at startup. Call it after all leases are restored. */

@@ -38,7 +38,7 @@
 #define FILE_BYTES_MAX ((off_t)1024 * 1024 * 1024)
 
 #define ENCODED_BYTES_MAX (3 * METADATA_BYTES_MAX)
-_Static_assert(CHECKPOINT_BYTES_MAX == METADATA_BYTES_MAX, "attachments share one limit");
+static_assert(CHECKPOINT_BYTES_MAX == METADATA_BYTES_MAX, "attachments share one limit");
 
 /* --- entries --- */
 

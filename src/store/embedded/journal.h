@@ -23,7 +23,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -54,7 +53,7 @@ void journal_entry_format(const struct journal_entry *entry, struct buf *out);
  * Parses one line without its newline. Returns false if it is malformed. The strings point into `line`, so
  * out->text is still percent-encoded.
  */
-bool journal_entry_parse(struct str line, struct journal_entry *out) __attribute__((warn_unused_result));
+[[nodiscard]] bool journal_entry_parse(struct str line, struct journal_entry *out);
 
 /*
  * Visits the last entry of each election and type in `text`, in file order. Entries that record a deletion
@@ -91,7 +90,7 @@ enum journal_ending {
  * Erases the remains of interrupted writes. If the file has other invalid lines, logs them, changes nothing, and fails
  * with EA_CORRUPT. Fails with EA_IO if the file cannot be read. Call it before journal_open().
  */
-enum err journal_check(const char *directory, enum journal_ending ending, struct error *error) EA_MUST_CHECK;
+enum err journal_check(const char *directory, enum journal_ending ending, struct error *error);
 
 /*
  * Passes the current entries of an existing journal to `visit`, and compacts the file. Fails with EA_IO if the file
@@ -99,7 +98,7 @@ enum err journal_check(const char *directory, enum journal_ending ending, struct
  */
 enum err journal_open(struct journal *journal, const char *directory, bool sync,
                       void (*visit)(void *arg, const struct journal_entry *entry), void *arg,
-                      struct error *error) EA_MUST_CHECK;
+                      struct error *error);
 /*
  * Appends complete lines from journal_entry_format(). Without `needs_sync`, a power failure can lose them even with
  * `sync`. Returns 0 or an errno value.

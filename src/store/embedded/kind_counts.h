@@ -20,7 +20,7 @@ struct kind_counts {
 };
 
 /* Fails with EA_IO if the mutex cannot be created. */
-enum err kind_counts_init(struct kind_counts *counts, struct error *error) EA_MUST_CHECK;
+enum err kind_counts_init(struct kind_counts *counts, struct error *error);
 void kind_counts_fini(struct kind_counts *counts);
 
 /*

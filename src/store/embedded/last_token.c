@@ -18,7 +18,7 @@ struct last_token_slot {
     char boot_id[BOOT_ID_BYTES + 4];
     uint64_t checksum;
 };
-_Static_assert(sizeof(struct last_token_slot) == 64, "records don't overlap, and none crosses a page");
+static_assert(sizeof(struct last_token_slot) == 64, "records don't overlap, and none crosses a page");
 
 static uint64_t compute_checksum(const struct last_token_slot *slot)
 {

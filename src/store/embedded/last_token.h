@@ -14,7 +14,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/error.h"
@@ -49,5 +48,4 @@ uint64_t last_token_read(struct last_token *last, uint64_t ceiling);
  *
  * Fails with EA_IO if an outdated record remains in the file. The caller must not commit after that error.
  */
-enum err last_token_write(struct last_token *last, uint64_t token, uint64_t ceiling,
-                          struct error *error) EA_MUST_CHECK;
+enum err last_token_write(struct last_token *last, uint64_t token, uint64_t ceiling, struct error *error);

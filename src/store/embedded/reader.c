@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -180,7 +179,7 @@ static int read_file(const char *path, int file, size_t bytes, int fd)
     return stream_records(txn, dbi, fd); /* the process exits next, so nothing is freed */
 }
 
-static _Noreturn void out_of_memory(struct mem_source *source)
+[[noreturn]] static void out_of_memory(struct mem_source *source)
 {
     _exit(CHILD_SYSTEM + ENOMEM);
 }

@@ -17,4 +17,4 @@
  * Feeds all records of the file to `stream`, whose callbacks must be set. Fails with EA_CORRUPT if the file
  * is damaged, EA_CONFIG if it cannot be opened, or EA_IO for a system error that does not indicate damage.
  */
-enum err reader_run(const char *path, struct record_stream *stream, struct error *error) EA_MUST_CHECK;
+enum err reader_run(const char *path, struct record_stream *stream, struct error *error);

@@ -17,7 +17,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -52,15 +51,14 @@ size_t record_encode_value(const struct stored_lease *record, struct str key,
                            char out[RECORD_VALUE_BYTES_MAX]);
 
 /* Decodes and validates a lease. Its strings point into `key` and `value`. Fails with EA_CORRUPT. */
-enum err record_decode(struct str key, struct str value, struct stored_lease *out,
-                       struct error *error) EA_MUST_CHECK;
+enum err record_decode(struct str key, struct str value, struct stored_lease *out, struct error *error);
 
 /* Splits a lease's key into kind and election. Returns false if the separator is missing. */
 bool record_split_key(struct str key, struct str *kind, struct str *election);
 
 /* Convert the database header to and from its stored form. header_decode() fails with EA_CORRUPT. */
 void header_encode(const struct database_header *header, char out[HEADER_VALUE_BYTES]);
-enum err header_decode(struct str value, struct database_header *out, struct error *error) EA_MUST_CHECK;
+enum err header_decode(struct str value, struct database_header *out, struct error *error);
 
 /*
  * An incremental parser for the records that the child process reads from the database file at startup. It
@@ -85,11 +83,10 @@ struct record_stream {
  * Parses more bytes. Before the first call, the struct must be zeroed and its callbacks set. Fails with
  * EA_CORRUPT.
  */
-enum err record_stream_feed(struct record_stream *stream, const void *p, size_t n,
-                            struct error *error) EA_MUST_CHECK;
+enum err record_stream_feed(struct record_stream *stream, const void *p, size_t n, struct error *error);
 
 /* Call this at the end of the input. Fails with EA_CORRUPT if the stream is incomplete. */
-enum err record_stream_end(const struct record_stream *stream, struct error *error) EA_MUST_CHECK;
+enum err record_stream_end(const struct record_stream *stream, struct error *error);
 void record_stream_fini(struct record_stream *stream);
 
 /*

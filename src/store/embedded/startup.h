@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"
@@ -72,18 +71,17 @@ struct startup {
  * is not an error: the function succeeds and leaves out->db NULL. Fails with EA_BUSY if another process holds
  * the lock. Other errors are EA_CONFIG, EA_CORRUPT and EA_IO.
  */
-enum err startup_run(struct startup *out, const struct startup_options *options,
-                     struct error *error) EA_MUST_CHECK;
+enum err startup_run(struct startup *out, const struct startup_options *options, struct error *error);
 
 /* Checks that the directory is writable or can be created, without changing anything. */
-enum err startup_check(const char *directory, struct error *error) EA_MUST_CHECK;
+enum err startup_check(const char *directory, struct error *error);
 
 /* Retries creating the new file after the disk was full. `db` must be NULL. Fails with EA_FULL or EA_IO. */
-enum err startup_retry_create(struct startup *startup, struct error *error) EA_MUST_CHECK;
+enum err startup_retry_create(struct startup *startup, struct error *error);
 
 /* Visits every lease that the old file contained. */
 enum err startup_restore(struct startup *startup, void (*visit)(void *arg, const struct stored_lease *record),
-                         void *arg, struct error *error) EA_MUST_CHECK;
+                         void *arg, struct error *error);
 
 void startup_fini(struct startup *startup);
 

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/error.h"
@@ -15,8 +14,7 @@
 struct syncer;
 
 /* Opens the database file at `path` and starts the thread. `journal_path` is borrowed. Fails with EA_IO. */
-enum err syncer_start(struct syncer **out, const char *path, const char *journal_path,
-                      struct error *error) EA_MUST_CHECK;
+enum err syncer_start(struct syncer **out, const char *path, const char *journal_path, struct error *error);
 
 /*
  * Requests a sync of everything written so far to the database, and with `with_journal` also to the journal.

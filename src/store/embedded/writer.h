@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buf.h"
@@ -65,8 +64,7 @@ void batch_for_each_grant(const struct write_batch *batch,
                           void (*visit)(void *arg, const struct stored_lease *record), void *arg);
 
 /* Starts the writer thread, which takes ownership of startup->db. `startup` must outlive the writer. */
-enum err writer_start(struct writer **out, struct startup *startup, unsigned n_workers,
-                      struct error *error) EA_MUST_CHECK;
+enum err writer_start(struct writer **out, struct startup *startup, unsigned n_workers, struct error *error);
 
 /* Queues a batch for the next transaction. Any thread can call this. */
 void writer_post(struct writer *writer, struct write_batch *batch);
@@ -84,7 +82,7 @@ void writer_end_quarantine(struct writer *writer);
 void writer_stop(struct writer *writer);
 
 /* Writes a batch synchronously. Allowed only after writer_stop(). */
-enum err writer_write(struct writer *writer, struct write_batch *batch, struct error *error) EA_MUST_CHECK;
+enum err writer_write(struct writer *writer, struct write_batch *batch, struct error *error);
 
 /*
  * Frees a stopped writer. Pass true for `complete` if all changes have been written. The function then marks

@@ -16,8 +16,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/str.h"
 #include "store/record/record.h"
 
@@ -36,5 +34,5 @@ bool lease_name_write(struct str kind, struct str election, char out[LEASE_NAME_
  * Decodes the kind and election from a Lease's name. The two annotations are used only for a hashed name, and
  * can be empty for other names. Returns false if no election maps to this name.
  */
-bool lease_name_read(struct str name, struct str kind_annotation, struct str election_annotation,
-                     struct election_id *out) __attribute__((warn_unused_result));
+[[nodiscard]] bool lease_name_read(struct str name, struct str kind_annotation,
+                                   struct str election_annotation, struct election_id *out);

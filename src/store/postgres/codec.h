@@ -20,7 +20,7 @@ struct str pg_unescape(struct str text, struct buf *out);
  * produces.
  */
 void pg_key_write(struct str kind, struct str election, struct buf *out);
-bool pg_key_read(struct str key, struct election_id *out) EA_MUST_CHECK;
+[[nodiscard]] bool pg_key_read(struct str key, struct election_id *out);
 
 /*
  * Appends "SPACE/KIND/NAME/", the key prefix of an election's peer messages or heartbeats. `space` is the
@@ -43,5 +43,5 @@ void pg_value_read(struct str value, struct cas_record *out);
  * Parses the short form of a renewal, "KIND/NAME RENEWS RENEWED STAMP". Returns false if it names no election.
  * If another field is invalid, out->renews is 0.
  */
-bool pg_renewal_read(struct str line, struct str epoch, struct election_id *id,
-                     struct cas_renewal *out) EA_MUST_CHECK;
+[[nodiscard]] bool pg_renewal_read(struct str line, struct str epoch, struct election_id *id,
+                                   struct cas_renewal *out);

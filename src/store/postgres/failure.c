@@ -128,7 +128,7 @@ static void classify(struct pg_failure *failure, struct str sqlstate, struct str
     }
     if (str_eq(sqlstate, STR(DENIED_STATE))) {
         fix = contains(message, " pg_") ? "grant the role access to this system catalog"
-              : is_login                ? "grant the role CONNECT on the database"
+              : is_login ? "grant the role CONNECT on the database"
                          : "have the schema's owner or a superuser run the output of \"electctl store schema "
                            "ROLE [PREFIX]\"";
     } else if (str_eq(sqlstate, STR("0A000")) &&

@@ -74,13 +74,14 @@ bool pg_inspect_omit(unsigned *denied, const struct pg_failure *failure);
  * Parses the response to pg_inspect_build() into `server`, and sets sql->schema. Returns false and sets
  * `failure` if the server cannot be used.
  */
-bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection, PGresult *const *results,
-                     size_t n, struct pg_server *server, struct pg_failure *failure) EA_MUST_CHECK;
+[[nodiscard]] bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
+                                   PGresult *const *results, size_t n, struct pg_server *server,
+                                   struct pg_failure *failure);
 /* Returns the GRANT statements that follow the creation of the tables. The text belongs to `results`. */
 struct str pg_inspect_grants(const struct pg_sql *sql, PGresult *const *results, size_t n);
 /* Returns false and sets `failure` if other processes may use other tables, so that this one must not write. */
-bool pg_server_has_one_store(const struct pg_server *server, const struct pg_sql *sql,
-                             struct pg_failure *failure) EA_MUST_CHECK;
+[[nodiscard]] bool pg_server_has_one_store(const struct pg_server *server, const struct pg_sql *sql,
+                                           struct pg_failure *failure);
 /*
  * Returns true if the server is usable as the primary. Otherwise sets `failure` and returns false. A
  * read-only server is always rejected. A read-only login is accepted if the caller `only_reads`.
@@ -89,8 +90,8 @@ bool pg_server_has_one_store(const struct pg_server *server, const struct pg_sql
  * that there is another server to try. If there is none, the server is accepted, and the first write shows
  * whether commits work.
  */
-bool pg_server_is_primary(const struct pg_server *server, bool has_alternative, bool only_reads,
-                          struct pg_failure *failure) EA_MUST_CHECK;
+[[nodiscard]] bool pg_server_is_primary(const struct pg_server *server, bool has_alternative, bool only_reads,
+                                        struct pg_failure *failure);
 /* Returns false and sets `failure` if the tables cannot safely be created. */
-bool pg_server_can_create(const struct pg_server *server, const struct pg_sql *sql,
-                          struct pg_failure *failure) EA_MUST_CHECK;
+[[nodiscard]] bool pg_server_can_create(const struct pg_server *server, const struct pg_sql *sql,
+                                        struct pg_failure *failure);

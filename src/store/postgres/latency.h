@@ -1,7 +1,6 @@
 /* Decisions that depend on the database's response time. The caller owns the struct. No function performs I/O. */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/clock.h"

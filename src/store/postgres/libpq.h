@@ -21,17 +21,17 @@
 
 /* libpq.finish is PQfinish, and so on. Valid after libpq_load() has succeeded. */
 extern struct libpq {
-#define F(name) __typeof__(PQ##name) *(name);
+#define F(name) typeof(PQ##name) *(name);
     LIBPQ_FUNCTIONS(F)
 #undef F
     int (*gssEncInUse)(PGconn *conn); /* NULL before libpq 12 */
 } libpq;
 
 /* Loads the library once. Any thread may call this. */
-enum err libpq_load(struct error *error) EA_MUST_CHECK;
+enum err libpq_load(struct error *error);
 
 /* Loads the library and validates the URL (target.c). */
-enum err libpq_prepare(const char *url, struct error *error) EA_MUST_CHECK;
+enum err libpq_prepare(const char *url, struct error *error);
 
 static inline int libpq_major_version(void)
 {

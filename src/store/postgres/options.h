@@ -30,8 +30,7 @@ void *postgres_settings(const struct config *config, struct arena *arena);
 bool postgres_has_other_store(struct store *store);
 
 /* Appends a script that creates or upgrades the tables and grants `role` access to them. */
-enum err postgres_schema(const char *prefix, const char *role, struct buf *out,
-                         struct error *error) EA_MUST_CHECK;
+enum err postgres_schema(const char *prefix, const char *role, struct buf *out, struct error *error);
 
 enum postgres_grade { POSTGRES_OK, POSTGRES_NOTE, POSTGRES_WRONG };
 typedef void postgres_finding(void *user, enum postgres_grade grade, const char *text);
@@ -41,7 +40,7 @@ typedef void postgres_finding(void *user, enum postgres_grade grade, const char 
  * EA_CONFIG for invalid options.
  */
 enum err postgres_examine(const struct postgres_options *options, postgres_finding *report,
-                          standby_state_row *on_standby_state, void *user, struct error *error) EA_MUST_CHECK;
+                          standby_state_row *on_standby_state, void *user, struct error *error);
 
 /*
  * Reports the warnings that the store would log about its URL, TLS files and PG* variables, without connecting.

@@ -1,7 +1,6 @@
 /* How often a process polls the change feed (R10 in store/record/DESIGN.md). The function keeps no state. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PG_POLL_MIN_MS 250

@@ -87,7 +87,7 @@ struct pg_sql {
     size_t n_prepared;
 };
 
-enum err pg_sql_init(struct pg_sql *sql, const char *prefix, struct error *error) EA_MUST_CHECK;
+enum err pg_sql_init(struct pg_sql *sql, const char *prefix, struct error *error);
 
 /* The prefix without its schema. */
 const char *pg_sql_base(const struct pg_sql *sql);

@@ -43,9 +43,9 @@ struct pg_target {
  * Release `target` with pg_target_fini(), even after an error.
  */
 enum err pg_target_init(struct pg_target *target, const struct postgres_options *options, bool resolve,
-                        struct error *error) EA_MUST_CHECK;
+                        struct error *error);
 /* Determines the hosts and rejects values that cannot work, without connecting. Can be repeated after an error. */
-enum err pg_target_resolve(struct pg_target *target, struct error *error) EA_MUST_CHECK;
+enum err pg_target_resolve(struct pg_target *target, struct error *error);
 void pg_target_fini(struct pg_target *target);
 
 /* Starts a nonblocking connection to one host. `address` is numeric, or empty for a Unix socket. */

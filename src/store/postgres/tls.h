@@ -19,7 +19,7 @@ struct pg_tls_overrides {
  * `effective` holds the parameters after libpq has applied variables, service files and defaults.
  */
 enum err pg_tls_choose(const struct pg_url *url, const PQconninfoOption *effective,
-                       struct pg_tls_overrides *out, struct error *error) EA_MUST_CHECK;
+                       struct pg_tls_overrides *out, struct error *error);
 
 /*
  * Adds warnings to `url` if the settings protect the connection less than they appear to. `effective` includes the

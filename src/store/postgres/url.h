@@ -30,13 +30,13 @@ struct pg_url {
  * Parses the connection string `text` into `url`. Call libpq_load() first. Errors and warnings never contain
  * the password. Release `url` with pg_url_fini(), even after an error.
  */
-enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error) EA_MUST_CHECK;
+enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error);
 
 /*
  * Fails with EA_CONFIG if a password seems to be inside another parameter. Our messages, libpq's and the server's
  * quote those parameters.
  */
-enum err pg_check_passwords(const PQconninfoOption *parameters, struct error *error) EA_MUST_CHECK;
+enum err pg_check_passwords(const PQconninfoOption *parameters, struct error *error);
 void pg_url_fini(struct pg_url *url);
 
 /* Adds a warning about a parameter or variable. `message` must be a constant. */

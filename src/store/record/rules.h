@@ -61,8 +61,8 @@ struct cas_plan {
  * Returns false if *plan must be written first. Returns true if the result is stored in the request. The
  * caller must make sure that the view is up to date before it delivers that result.
  */
-bool rules_decide(const struct cas_view *view, struct election_request *request, struct mono now,
-                  struct wall wall, struct cas_plan *plan) __attribute__((warn_unused_result));
+[[nodiscard]] bool rules_decide(const struct cas_view *view, struct election_request *request,
+                                struct mono now, struct wall wall, struct cas_plan *plan);
 
 /* A request's first write that got no response. It may have been applied, and then overwritten (R17). */
 struct unknown_write {

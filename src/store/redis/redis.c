@@ -139,7 +139,7 @@ static void metrics(struct store *store, const struct store_metrics *out)
     if (out->node != NULL) {
         report_nodes(store, out->node, out->arg);
     }
-    _Static_assert(REDIS_NODES_MAX <= STORE_SERVERS_MAX, "each node needs a server ID");
+    static_assert(REDIS_NODES_MAX <= STORE_SERVERS_MAX, "each node needs a server ID");
     for (size_t i = 0; out->server_ids != NULL && i < REDIS_NODES_MAX; i++) {
         out->server_ids[i] = redis_of(store)->server_ids[i];
     }

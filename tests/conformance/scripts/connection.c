@@ -11,7 +11,7 @@
 
 #define REPLY_TIMEOUT_S 60
 
-__attribute__((noreturn)) static void die(const char *what, struct str cause)
+[[noreturn]] static void die(const char *what, struct str cause)
 {
     (void)fprintf(stderr, "redis-scripts: %s: %.*s\n", what, STR_ARG(cause));
     exit(EXIT_FAILURE); /* the server exits with its parent */

@@ -151,7 +151,7 @@ static void generate_arguments(struct script_test *test, const struct keys *keys
         break;
     case QUORUM_UNDO_RENEW:
         c->expires_ms = around(test, node_ms(test->sim, 0) + (chance(test, 30) ? 0 : c->term_ms));
-        __attribute__((fallthrough));
+        [[fallthrough]];
     case QUORUM_UNDO_HANDOVER:
         c->token = stored.token;
         c->owner = stored.owner;

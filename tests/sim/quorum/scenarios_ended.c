@@ -33,8 +33,8 @@ enum recovery {
     RECOVERIES
 };
 
-_Static_assert(ENDED_VARIANTS == 2 * ENDINGS * RECOVERIES, "one variant per agent, ending and recovery");
-_Static_assert(ENDED_SINGLE_VARIANTS == 2 * ENDINGS * ONE_RESTARTS_FROM_SNAPSHOT, "the same for one node");
+static_assert(ENDED_VARIANTS == 2 * ENDINGS * RECOVERIES, "one variant per agent, ending and recovery");
+static_assert(ENDED_SINGLE_VARIANTS == 2 * ENDINGS * ONE_RESTARTS_FROM_SNAPSHOT, "the same for one node");
 
 static const struct ask *complete(struct stage *stage, const struct ask *ask)
 {

@@ -21,7 +21,7 @@ static const struct tokenless_case {
     {{ABSENT, TOKEN, TOKEN}, MEMORY_KEPT, false},       {{NO_TOKEN, NO_TOKEN, NO_TOKEN}, MEMORY_EMPTY, false},
 };
 
-_Static_assert(ARRAY_LENGTH(cases) == TOKENLESS_VARIANTS, "one variant per case");
+static_assert(ARRAY_LENGTH(cases) == TOKENLESS_VARIANTS, "one variant per case");
 
 static void change_copy(struct keys *keys, enum copy copy)
 {

@@ -65,7 +65,7 @@ static const struct {
     {LED_BEFORE, 7, TIMEOUT_MS, LONG_MS, TIMEOUT_MS, 130, 0, 270},
 };
 
-_Static_assert(ARRAY_LENGTH(waits) == TWIN_WAIT_VARIANTS, "one variant per case");
+static_assert(ARRAY_LENGTH(waits) == TWIN_WAIT_VARIANTS, "one variant per case");
 
 void s35_campaign_waits_only_for_a_twin(struct stage *stage)
 {

@@ -71,7 +71,7 @@ static void the_words_of_errno_come_behind(void **state)
 static void context_comes_before_and_the_code_stays(void **state)
 {
     struct error error;
-    error_set(&error, EA_BUSY, "locked");
+    (void)error_set(&error, EA_BUSY, "locked");
     assert_int_equal(error_wrap(&error, "leases.mdb"), EA_BUSY);
     assert_int_equal(error_wrap(&error, "cannot open the store in %s", "/d"), EA_BUSY);
     assert_string_equal(error.text, "cannot open the store in /d: leases.mdb: locked");
@@ -80,8 +80,8 @@ static void context_comes_before_and_the_code_stays(void **state)
 static void an_error_can_be_set_from_its_own_words(void **state)
 {
     struct error error;
-    error_set(&error, EA_BUSY, "locked");
-    error_set(&error, EA_IO, "<%s>", error.text);
+    (void)error_set(&error, EA_BUSY, "locked");
+    (void)error_set(&error, EA_IO, "<%s>", error.text);
     assert_string_equal(error.text, "<locked>");
 }
 
@@ -91,14 +91,14 @@ static void words_that_do_not_fit_end_in_dots(void **state)
     struct error error;
     memset(words, 'a', sizeof words - 1);
     words[sizeof words - 1] = '\0';
-    error_set(&error, EA_INVALID, "%s", words);
+    (void)error_set(&error, EA_INVALID, "%s", words);
     assert_int_equal(strlen(error.text), sizeof error.text - 1);
     assert_string_equal(error.text + sizeof error.text - 6, "aa...");
     for (int i = 0; i < 100; i++) {
-        error_wrap(&error, "%s", i % 2 == 0 ? "context" : words);
+        (void)error_wrap(&error, "%s", i % 2 == 0 ? "context" : words);
         assert_in_range(strlen(error.text), 1, sizeof error.text - 1);
     }
-    error_set_errno(&error, EA_IO, ENOENT, "%s", words);
+    (void)error_set_errno(&error, EA_IO, ENOENT, "%s", words);
     assert_int_equal(strlen(error.text), sizeof error.text - 1);
 }
 
@@ -112,7 +112,7 @@ static void words_are_cut_between_characters(void **state)
         for (size_t i = shift; i + 2 < sizeof words; i += 2) {
             memcpy(words + i, "\xC3\xA4", 3);
         }
-        error_set(&error, EA_INVALID, "%s", words);
+        (void)error_set(&error, EA_INVALID, "%s", words);
         assert_true(str_is_utf8(str_of(error.text)));
         assert_true(str_ends(str_of(error.text), STR("...")));
     }
@@ -121,11 +121,11 @@ static void words_are_cut_between_characters(void **state)
 static void foreign_bytes_are_shown_escaped(void **state)
 {
     struct error error;
-    error_set_str(&error, EA_INVALID, "unknown kind", str_from("a\x1b[31m\"\xff\0", 9));
+    (void)error_set_str(&error, EA_INVALID, "unknown kind", str_from("a\x1b[31m\"\xff\0", 9));
     assert_string_equal(error.text, "unknown kind: \"a\\x1b[31m\\\"\\xff\\x00\"");
     char hostile[5000];
     memset(hostile, 0x80, sizeof hostile);
-    error_set_str(&error, EA_INVALID, "unknown kind", str_from(hostile, sizeof hostile));
+    (void)error_set_str(&error, EA_INVALID, "unknown kind", str_from(hostile, sizeof hostile));
     assert_true(strlen(error.text) < sizeof error.text);
     assert_true(str_ends(str_of(error.text), STR("...\"")));
     assert_false(str_has_control(str_of(error.text)));

@@ -173,7 +173,10 @@ static void an_attempt_that_ends_during_the_wait_can_replace_a_retry(void **stat
     {.attempt = ATTEMPT(SUCCEEDED, 2, 60, 70), \
      .last_failure = ATTEMPT(LOST, 1, 60, 60), \
      .success = SUCCESS(60, 71)}
-#define AT_FIRST {.attempt = ATTEMPT(SUCCEEDED, 1, 60, 60), .success = SUCCESS(60, 71)}
+#define AT_FIRST                                                             \
+    {                                                                        \
+        .attempt = ATTEMPT(SUCCEEDED, 1, 60, 60), .success = SUCCESS(60, 71) \
+    }
     static const struct {
         const char *name;
         const char *result;

@@ -97,7 +97,7 @@ static void the_application_fails_when_a_container_cannot_run(void **state)
 }
 
 #define RULE(operator, codes) \
-    "{'action': 'Restart', 'exitCodes': {'operator': '" operator"', 'values': [" codes "]}}"
+    "{'action': 'Restart', 'exitCodes': {'operator': '" operator "', 'values': [" codes "]}}"
 
 static void a_completed_container_fails_only_if_it_will_be_restarted(void **state)
 {

@@ -11,9 +11,9 @@
 #include "kube/client/internal.h"
 #include "kube/watch.h"
 
-#define OBJECT(name, version)      "{\"metadata\":{\"name\":\"" name "\",\"resourceVersion\":\"" version "\"}}"
+#define OBJECT(name, version) "{\"metadata\":{\"name\":\"" name "\",\"resourceVersion\":\"" version "\"}}"
 #define EVENT(type, name, version) "{\"type\":\"" type "\",\"object\":" OBJECT(name, version) "}\n"
-#define LIST(version, items)       "{\"items\":[" items "],\"metadata\":{\"resourceVersion\":\"" version "\"}}"
+#define LIST(version, items) "{\"items\":[" items "],\"metadata\":{\"resourceVersion\":\"" version "\"}}"
 
 static const char two[] = LIST("10", OBJECT("a", "3") "," OBJECT("b", "4"));
 static const char stream[] = EVENT("ADDED", "c", "11") EVENT("MODIFIED", "a", "13")

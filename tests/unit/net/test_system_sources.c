@@ -27,8 +27,8 @@ static time_t wall_step_s;
 static uint64_t last_random;
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp,readability-identifier-naming): the linker defines these names */
-__typeof__(clock_gettime) __real_clock_gettime, __wrap_clock_gettime;
-__typeof__(getrandom) __real_getrandom, __wrap_getrandom;
+typeof(clock_gettime) __real_clock_gettime, __wrap_clock_gettime;
+typeof(getrandom) __real_getrandom, __wrap_getrandom;
 
 /* As clock_gettime(2) specifies, only these clocks include a suspend. */
 int __wrap_clock_gettime(clockid_t id, struct timespec *out)

@@ -178,7 +178,7 @@ static bool has_live_replica(struct str info)
         for (struct str field; is_replica && str_split(&line, ',', &field);) {
             online = online || str_eq(field, STR("state=online"));
             if (str_starts(field, STR("lag="))) {
-                (void)!str_to_u64(str_trim(str_from(field.p + 4, field.n - 4)), &lag_s);
+                (void)str_to_u64(str_trim(str_from(field.p + 4, field.n - 4)), &lag_s);
             }
         }
         if (online && lag_s <= REPLICA_LAG_MAX_S) {
@@ -193,7 +193,7 @@ void handshake_read_replication(struct redis_conn *conn, struct str info)
     struct str former = handshake_info_field(info, "master_replid2");
     uint64_t former_id = was_never_promoted(info) || former.n == 0 ? 0 : str_hash(former, 0);
     uint64_t uptime_s = 0;
-    (void)!str_to_u64(handshake_info_field(info, "uptime_in_seconds"), &uptime_s);
+    (void)str_to_u64(handshake_info_field(info, "uptime_in_seconds"), &uptime_s);
     conn->server = (struct lineage_server){
         .id = str_hash(str_of(conn->hello.run_id), former_id) | 1,
         .replication_id = str_hash(str_of(conn->hello.replication_id), 0),

@@ -17,9 +17,9 @@ unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out);
  * return an error if the server cannot be used.
  */
 enum err handshake_read_hello(struct redis_conn *conn, unsigned remaining, const struct resp_value *value,
-                              struct error *error) EA_MUST_CHECK;
+                              struct error *error);
 enum err handshake_read_preparation(struct redis_conn *conn, unsigned remaining,
-                                    const struct resp_value *value, struct error *error) EA_MUST_CHECK;
+                                    const struct resp_value *value, struct error *error);
 
 /*
  * Fills in `error` to report that this process is configured with a different key layout than Redis stores.

@@ -5,7 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -34,7 +33,7 @@ struct resp_reader {
     struct arena arena;
     size_t memory;  /* bytes allocated for the current reply */
     bool not_resp2; /* the current reply uses a type that RESP2 does not have */
-    char block[2048] __attribute__((aligned(16)));
+    alignas(16) char block[2048];
 };
 
 /* The reader must not be moved after this call, because its arena points into it. */
@@ -45,15 +44,13 @@ void resp_reader_fini(struct resp_reader *reader);
 void resp_reader_reset(struct resp_reader *reader);
 
 /* Adds received bytes. Returns EA_PROTOCOL if a reply exceeds the size limit. */
-enum err resp_reader_feed(struct resp_reader *reader, const void *bytes, size_t n,
-                          struct error *error) EA_MUST_CHECK;
+enum err resp_reader_feed(struct resp_reader *reader, const void *bytes, size_t n, struct error *error);
 
 /*
  * Sets *out to the next reply, or to NULL if more bytes are needed. The reply is valid until the next call of
  * this function. Returns EA_PROTOCOL if the data is not valid RESP2 or is too large.
  */
-enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **out,
-                          struct error *error) EA_MUST_CHECK;
+enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **out, struct error *error);
 
 /* --- Encoding commands --- */
 

@@ -25,7 +25,7 @@ unsigned sentinel_write_query(const struct redis_url *url, bool authenticate, st
  * retrying cannot help.
  */
 enum err sentinel_read_primary(const struct resp_value *value, struct redis_address **primary,
-                               struct error *error) EA_MUST_CHECK;
+                               struct error *error);
 
 /*
  * Returns the address that more than half of the Sentinels report. Exactly half is enough if all the others

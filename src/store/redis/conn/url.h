@@ -11,7 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -59,7 +58,7 @@ void redis_address_free(struct redis_address *address); /* accepts NULL */
 bool redis_address_eq(const struct redis_address *a, const struct redis_address *b);
 
 /* Returns EA_CONFIG for an invalid URL. The message shows the URL with its password masked. */
-enum err redis_url_parse(struct redis_url *out, struct str text, struct error *error) EA_MUST_CHECK;
+enum err redis_url_parse(struct redis_url *out, struct str text, struct error *error);
 void redis_url_fini(struct redis_url *url);
 
 /*
@@ -68,7 +67,7 @@ void redis_url_fini(struct redis_url *url);
  * entries. Free the *n parsed URLs with redis_urls_fini(), even after an error.
  */
 enum err redis_urls_parse(struct redis_url *out, size_t *n, const char *const *texts, size_t n_texts,
-                          enum redis_mode mode, struct error *error) EA_MUST_CHECK;
+                          enum redis_mode mode, struct error *error);
 void redis_urls_fini(struct redis_url *urls, size_t n);
 
 /*

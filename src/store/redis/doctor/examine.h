@@ -33,7 +33,7 @@ struct redis_examine_options {
 
 /* Starts an examination. Returns EA_CONFIG if the URLs, key prefix or TLS files are invalid. */
 enum err redis_examine(struct redis_examination **out, const struct redis_examine_options *options,
-                       struct error *error) EA_MUST_CHECK;
+                       struct error *error);
 
 /* Whether a server has yet to recover from a possible data loss. Opening the store would begin that recovery. */
 bool redis_examination_found_recovery(const struct redis_examination *exam);

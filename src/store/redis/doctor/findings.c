@@ -21,7 +21,7 @@
 static uint64_t number_of(struct str info, const char *name)
 {
     uint64_t value = 0;
-    (void)!str_to_u64(handshake_info_field(info, name), &value);
+    (void)str_to_u64(handshake_info_field(info, name), &value);
     return value;
 }
 
@@ -35,7 +35,7 @@ void findings_read_info(struct server_facts *facts, struct str info)
     (void)str_escape(version, shown, sizeof shown);
     (void)snprintf(facts->version, sizeof facts->version, "%s %s", valkey_version.n > 0 ? "Valkey" : "Redis",
                    shown);
-    (void)!(str_split(&rest, '.', &part) && str_to_u64(part, &facts->major));
+    (void)(str_split(&rest, '.', &part) && str_to_u64(part, &facts->major));
     facts->replicas = number_of(info, "connected_slaves");
     facts->limits_writes = handshake_info_field(info, "min_slaves_good_slaves").n > 0;
     facts->memory = number_of(info, "used_memory");
@@ -213,7 +213,7 @@ static void check_identity(struct finding_context *context, const struct server_
     if (facts->multiple_servers) {
         (void)error_set(&error, EA_UNAVAILABLE, REDIS_SPLIT_ERROR);
     } else if (other != NULL && !cluster) {
-        (void)!redis_error_duplicate_node(other->name, &error);
+        (void)redis_error_duplicate_node(other->name, &error);
     } else if (facts->handshake_error[0] != '\0') {
         (void)error_set(&error, EA_UNAVAILABLE, "%s", facts->handshake_error);
     }

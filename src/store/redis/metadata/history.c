@@ -154,7 +154,7 @@ enum err redis_history_add_meta(struct redis_history *history, unsigned node, co
         } else if (str_eq(field, STR("elected_at"))) {
             (void)parse_wall(text, &elected_at);
         } else if (str_eq(field, STR("options"))) {
-            (void)!stored_options_read(text, &options);
+            (void)stored_options_read(text, &options);
         } else if (str_starts(field, STR("e")) && events < ELECTION_EVENTS_KEPT &&
                    parse_event(text, &event)) {
             add_event(history, node, &event);

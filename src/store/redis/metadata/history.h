@@ -11,7 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/request.h"
@@ -62,12 +61,10 @@ void redis_history_init(struct redis_history *history, unsigned nodes, struct ar
  *
  * An error reply adds nothing. The functions return EA_PROTOCOL if the reply is malformed.
  */
-enum err redis_history_add_meta(struct redis_history *history, unsigned node,
-                                const struct resp_value *value) EA_MUST_CHECK;
-enum err redis_history_add_candidates(struct redis_history *history,
-                                      const struct resp_value *value) EA_MUST_CHECK;
+enum err redis_history_add_meta(struct redis_history *history, unsigned node, const struct resp_value *value);
+enum err redis_history_add_candidates(struct redis_history *history, const struct resp_value *value);
 enum err redis_history_add_fence(struct redis_history *history, const struct resp_value *value,
-                                 struct wall now) EA_MUST_CHECK;
+                                 struct wall now);
 
 /*
  * Fills in request->info and the remaining fields of request->lease from the merged history. The lease's

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/clock.h"
@@ -30,7 +29,7 @@ void stored_options_merge(struct stored_options *stored, const struct stored_opt
 
 /* Formats the options as a node stores them, and returns the length. */
 size_t stored_options_write(const struct stored_options *stored, char out[OPTIONS_CACHE_TEXT_BYTES]);
-bool stored_options_read(struct str text, struct stored_options *out) __attribute__((warn_unused_result));
+[[nodiscard]] bool stored_options_read(struct str text, struct stored_options *out);
 
 struct options_cache {
     struct options_cache_entry {

@@ -5,8 +5,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/str.h"
 
 /* The state of one subscription. Zero it when the connection is established. */

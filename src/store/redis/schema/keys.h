@@ -20,7 +20,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -62,14 +61,14 @@ struct redis_keys {
 };
 
 /* Returns EA_CONFIG if the prefix is empty, too long or contains characters that are not allowed. */
-enum err redis_keys_check_prefix(struct str prefix, bool is_cluster, struct error *error) EA_MUST_CHECK;
+enum err redis_keys_check_prefix(struct str prefix, bool is_cluster, struct error *error);
 
 /*
  * Returns EA_INVALID for an election name that would collide with the store's own keys or break their hash
  * tag.
  */
 enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, struct str election,
-                               struct error *error) EA_MUST_CHECK;
+                               struct error *error);
 
 /* Writes a key to `out`, which must hold REDIS_KEY_BYTES_MAX bytes, and returns its length. */
 size_t redis_key_write(const struct redis_keys *keys, enum redis_key which, struct str kind,

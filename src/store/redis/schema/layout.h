@@ -6,8 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/str.h"
 
 /* The layout that one server reports. */

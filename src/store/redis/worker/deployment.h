@@ -30,7 +30,7 @@ struct redis_deployment {
 
 /* `deployment` must be zeroed. Call deployment_fini() even if this fails. */
 enum err deployment_init(struct redis_deployment *deployment, const struct redis_options *options,
-                         struct error *error) EA_MUST_CHECK;
+                         struct error *error);
 void deployment_fini(struct redis_deployment *deployment);
 
 /* Sets the key layout, and the shard positions that depend on it. */

@@ -74,7 +74,7 @@ static struct world world;
 static uint64_t seeds = 30;
 
 /* The linker's --wrap option routes the service's calls through this function. NOLINTBEGIN(*-reserved-identifier,cert-dcl*) */
-__typeof__(shard_vacancies_update) __real_shard_vacancies_update, __wrap_shard_vacancies_update;
+typeof(shard_vacancies_update) __real_shard_vacancies_update, __wrap_shard_vacancies_update;
 
 struct vacancy_update __wrap_shard_vacancies_update(struct shard_vacancies *vacancies,
                                                     const struct shard_plan *plan,

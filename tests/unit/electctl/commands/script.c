@@ -74,7 +74,7 @@ static void send_response(int fd, struct str body)
 {
     struct buf out = BUF_EMPTY;
     struct str type = STR("");
-    (void)!str_split(&body, ' ', &type);
+    (void)str_split(&body, ' ', &type);
     if (str_eq(type, STR("garbage"))) {
         buf_format(&out, "garbage\r\n");
     } else if (str_eq(type, STR("events")) || str_eq(type, STR("stream"))) {

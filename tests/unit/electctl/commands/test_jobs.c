@@ -10,11 +10,11 @@
 #define KEY(name)         "\\'" #name "\\':"
 #define TEXT(name, value) KEY(name) "\\'" value "\\'"
 #define T(hour)           "2024-10-04T" #hour ":00:00.000Z"
-#define RECORD(members)   "GET */checkpoint -> 200 {'value':'{" KEY(job) "{" TEXT(due_at, T(23)) members "}}'}"
-#define SERVICE           "," TEXT(runner, "service")
-#define COMMAND           "," TEXT(runner, "command")
-#define PAUSED            "," TEXT(paused_until, T(11))
-#define REQUESTED         SERVICE "," TEXT(requested_at, T(10))
+#define RECORD(members) "GET */checkpoint -> 200 {'value':'{" KEY(job) "{" TEXT(due_at, T(23)) members "}}'}"
+#define SERVICE         "," TEXT(runner, "service")
+#define COMMAND         "," TEXT(runner, "command")
+#define PAUSED          "," TEXT(paused_until, T(11))
+#define REQUESTED       SERVICE "," TEXT(requested_at, T(10))
 #define ATTEMPT(outcome, hour)                                                                         \
     "," KEY(attempt) "{" TEXT(result, outcome) "," TEXT(host, "h") "," TEXT(period, T(hour)) "," TEXT( \
         started_at, T(hour)) "}"

@@ -8,8 +8,8 @@
 #define GROUPS               "KIND GROUP MEMBERS SHARDS VACANT\n"
 
 #define SHARD(index, leader, token) "{'election':'g." index "','name':'" leader "','token':'" token "'}"
-#define PAGE(rows, next)            "GET *prefix=g. -> 200 {'leaders':[" rows "],'next_page_token':'" next "'}"
-#define MEMBERS                     "MEMBER SLOT COUNT SHARDS NEWEST LEASE\n"
+#define PAGE(rows, next) "GET *prefix=g. -> 200 {'leaders':[" rows "],'next_page_token':'" next "'}"
+#define MEMBERS          "MEMBER SLOT COUNT SHARDS NEWEST LEASE\n"
 #define LISTED(kind, group, blocked)                                                    \
     "GET /elections/" kind "?*prefix=" group ". -> 200 {'leaders':[{'election':'" group \
     ".0-of-1','name':'a'" blocked "}]}"

@@ -94,7 +94,7 @@ static void close_store(struct store *store) {}
 /* The linker substitutes the next four definitions. */
 const struct clock skipping_clock __asm__("__wrap_clock_system") = {skipping_mono, real_wall};
 
-__typeof__(drivers_open) open_store __asm__("__wrap_drivers_open");
+typeof(drivers_open) open_store __asm__("__wrap_drivers_open");
 enum err open_store(struct store **out, const struct election_settings *settings,
                     struct store_options options, struct error *error)
 {
@@ -110,14 +110,14 @@ enum err open_store(struct store **out, const struct election_settings *settings
     return EA_OK;
 }
 
-__typeof__(postgres_examine) find_nothing __asm__("__wrap_postgres_examine");
+typeof(postgres_examine) find_nothing __asm__("__wrap_postgres_examine");
 enum err find_nothing(const struct postgres_options *options, postgres_finding *report,
                       standby_state_row *on_standby_state, void *user, struct error *error)
 {
     return EA_OK;
 }
 
-__typeof__(postgres_has_other_store) has_other_store __asm__("__wrap_postgres_has_other_store");
+typeof(postgres_has_other_store) has_other_store __asm__("__wrap_postgres_has_other_store");
 bool has_other_store(struct store *store)
 {
     return has(opened, "other");

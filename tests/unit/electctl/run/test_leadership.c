@@ -16,7 +16,7 @@ static struct election_config started;
 static size_t backoff_declarations;
 
 /* The linker substitutes the next three definitions. */
-__typeof__(election_run) record_config __asm__("__wrap_election_run");
+typeof(election_run) record_config __asm__("__wrap_election_run");
 enum election_error record_config(struct election **out, const struct election_config *config, char *message,
                                   size_t bytes)
 {

@@ -11,13 +11,13 @@
 static int64_t lease_left_ms;
 
 /* The linker substitutes the next two definitions. */
-__typeof__(election_context_left_ms) get_left_ms __asm__("__wrap_election_context_left_ms");
+typeof(election_context_left_ms) get_left_ms __asm__("__wrap_election_context_left_ms");
 int64_t get_left_ms(const struct election_context *context)
 {
     return lease_left_ms;
 }
 
-__typeof__(election_hand_over) accept_handover __asm__("__wrap_election_hand_over");
+typeof(election_hand_over) accept_handover __asm__("__wrap_election_hand_over");
 enum election_error accept_handover(struct election *election, const char *name)
 {
     assert_string_equal(name, "a/done");
