@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures `electctl checkpoints`: an import into an empty store, and an export that must return the same values.
 
 It then measures `electctl jobs` and `electctl pause --all`, which find no work among those checkpoints. The CPU time in

@@ -10,7 +10,6 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterable, Sequence
-from typing import TypeVar
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "tests" / "integration"))
@@ -24,7 +23,6 @@ LOADGEN = BUILD / "bench/loadgen"
 # The settings of deploy/compose.yaml. It keeps Redis's default snapshots, which the test harness turns off.
 SHIPPED_REDIS = ("--appendonly", "yes", "--appendfsync", "always", "--maxmemory-policy", "noeviction", "--save", "3600 1 300 100 60 10000")
 
-T = TypeVar("T")
 
 # Some benchmarks open 10,000 connections.
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
@@ -52,7 +50,7 @@ def build_loadgen() -> None:
     go(ROOT / "bench/loadgen", "build", "-o", str(LOADGEN))
 
 
-def alternate(rounds: int, measures: Sequence[Callable[[], T]]) -> list[list[T]]:
+def alternate[T](rounds: int, measures: Sequence[Callable[[], T]]) -> list[list[T]]:
     """Calls each function once per round, and reverses their order after each round. Returns the results of each function."""
     results: list[list[T]] = [[] for _ in measures]
     pairs = list(zip(measures, results))

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Slows down a store, saturates an agent or takes a server down, and measures what this costs leaders and jobs.
 
 Terms are 15 s, except in the rows down-FAULT-TERM. The programs come from --build and the libraries from its checkout, so any release can

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any, Self
 
 import grpc
 
@@ -23,7 +23,6 @@ TIMEOUT_S = 60.0
 
 pb: Any = proto.load()[0]
 Resign = Callable[[], object]
-D = TypeVar("D", bound="Deployment")
 
 
 class Deployment(contextlib.ExitStack, abc.ABC):
@@ -36,7 +35,7 @@ class Deployment(contextlib.ExitStack, abc.ABC):
         super().__init__()
         self.ports: list[int] = []
 
-    def __enter__(self: D) -> D:
+    def __enter__(self) -> Self:
         try:
             self.directory = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="election-bench-")))
             self.start()

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures the leaders, takeovers and jobs of each client while one agent fails or the proxy is reloaded.
 
 Exit status: 0 if this checkout meets the targets and is not clearly worse than the release, 1 otherwise, and 2 if the

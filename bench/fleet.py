@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures what a fleet costs at its real cadence, beside three etcd members, and prints the first table of docs/performance.md.
 
 Each election has a leader and a waiting candidate, with a 15 s term and a connection each. A deployment is started for each

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures bursts of GetPods calls, as in a rolling update, while a leader renews through the same agent.
 
 The agent keeps its elections in a real kube-apiserver, and has no pod cache. Half of the calls name the Deployment, and half a pod.

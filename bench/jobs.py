@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures Jobs in three Python replicas under `election-agent exec`, with the default term. The jobs write to the store's database.
 
 The measurements run side by side, each with its own PostgreSQL servers, and take about 9 minutes:

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures what keeping leases costs PostgreSQL: commits, WAL, table growth, traffic and CPU time.
 
 `shards` is three idle replicas with 64 shards under `election-agent exec`, in each library. `fleet` is the fleet of

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures how long three new replicas need to hold 64 shards, after a day during which a PostgreSQL transaction stayed open.
 
 The day is simulated: each shard's row gets the old versions that its renewals would have left, one for every 5 s.

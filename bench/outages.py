@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures the outages that the leaders of each client survive, and compares this checkout with the previous release.
 
 Exit status: 0 if the candidate is not clearly worse, 1 if it is, and 2 if the measurement failed.

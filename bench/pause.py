@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures how long `electctl pause` takes to stop a shard group with the default term, and how soon the work resumes.
 
     stop      from the start of electctl to the start of its command

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures how long `electctl pause --all` takes to stop many leaders, directly and through an agent.
 
     stop      from the start of electctl to the start of its command

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures what idle replicas cost PostgreSQL while no leader changes. Without options, it measures the rows of the manual.
 
 A query is one round trip. Bytes are those of the PostgreSQL protocol, without TLS and TCP headers. A month has 30 days.

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures three replicas under `election-agent exec`. bench/README.md has the method.
 
 `stops` compares their planned stops with those of three replicas that share one agent. `outages` measures how soon work that needs the

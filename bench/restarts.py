@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Restarts three Redis servers, or three etcd members, under a mixed workload. bench/README.md describes the rows and columns.
 
 The exit status is 1 if a row cannot be measured, or has an overlap that the guarantees exclude.

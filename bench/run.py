@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Prints the figures of those sections of docs/performance.md that name this script."""
 import argparse
 import contextlib

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures whether the cost of a request depends on how much else the store holds. bench/README.md has the method.
 
     assign      agent CPU time of an Assign call on PostgreSQL, with 20 and 200 shard groups

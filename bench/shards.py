@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures how shards move when workers join, leave, are replaced and crash, next to kazoo's SetPartitioner on ZooKeeper.
 
     moved       shards that changed their owner; in a rolling update, every change counts
@@ -6,7 +6,7 @@
     idle        median time from the end of a shard's work, or the crash, to its next start
     settled     time from the event to the last start of work
 
-No server syncs to disk. The comparison needs the Debian packages zookeeper and python3-kazoo.
+No server syncs to disk. The comparison needs the Debian package zookeeper.
 """
 import argparse
 import contextlib
@@ -52,7 +52,7 @@ def postgresql(directory: pathlib.Path, stack: contextlib.ExitStack) -> list[str
 
 def zookeeper(directory: pathlib.Path, stack: contextlib.ExitStack) -> list[str]:
     if not pathlib.Path(ZOOKEEPER_JAR).exists():
-        raise SystemExit(f"{ZOOKEEPER_JAR} is missing; install zookeeper and python3-kazoo, or select other --stores")
+        raise SystemExit(f"{ZOOKEEPER_JAR} is missing; install zookeeper, or select other --stores")
     port = common.free_port()
     config = directory / "zoo.cfg"
     config.write_text(f"dataDir={directory}\nclientPortAddress=127.0.0.1\nclientPort={port}\ntickTime=1000\nadmin.enableServer=false\nforceSync=no\n")

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures durable writes, and prints the tables of "Durable writes" in docs/performance.md.
 
 The embedded store is compared with one etcd member. The cost of syncing is measured on the embedded store and on Redis.

@@ -29,6 +29,7 @@ for variable in [name for name in os.environ if re.match("EA_(?!TEST_)|ELECTCTL_
     del os.environ[variable]
 # An ordinary user's PATH on Debian lacks the directories of servers such as nginx.
 os.environ["PATH"] += ":/usr/sbin:/sbin"
+os.environ["PATH"] = f"{os.path.dirname(sys.executable)}:{os.environ['PATH']}"  # the tests' programs need the same Python and packages
 os.environ["PATH"] += f":{HERE.parent}/.deps/kubernetes-client=1.34/bin"  # where `make test-all` installs kubectl
 # A background job ignores SIGINT, and the programs under test would inherit that.
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:

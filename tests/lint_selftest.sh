@@ -9,7 +9,7 @@ fail() {
     echo "lint self-test: $1" >&2
     exit 1
 }
-includes() { /usr/bin/python3 tools/check_includes.py "$tmp" >"$tmp/out"; }
+includes() { python3 tools/check_includes.py "$tmp" >"$tmp/out"; }
 
 mkdir -p "$tmp/src/base" "$tmp/src/net" "$tmp/src/store/embedded" "$tmp/src/api"
 echo '#include "base/str.h"' >"$tmp/src/net/good.c"
@@ -45,7 +45,7 @@ rm -r "$tmp/src/store/redis"
 
 names() { # CONTENT
     printf '%s\n' "$1" >"$tmp/src/base/x.c"
-    /usr/bin/python3 tools/check_names.py "$tmp" >"$tmp/out"
+    python3 tools/check_names.py "$tmp" >"$tmp/out"
 }
 names 'int min_tenure_ms; const char *key = "tenure"; /* Stored as `plea`. */' || fail "a public or stored name was rejected"
 names 'int n_lanes;' && fail "a retired word in a name was accepted"
@@ -60,7 +60,7 @@ rm -r "$tmp/src/net"
 includes && fail "a tree with nothing to check passes"
 
 printf 'int  main( void ){return 0;}\n' >"$tmp/bad.c"
-clang-format-19 --style=file:.clang-format --dry-run -Werror "$tmp/bad.c" 2>/dev/null && fail "clang-format accepts anything"
+clang-format-22 --style=file:.clang-format --dry-run -Werror "$tmp/bad.c" 2>/dev/null && fail "clang-format accepts anything"
 
 printf 'int f(int *p) { int x; if (p) x = 1; return x; }\n' >"$tmp/bad.c"
 printf '[{"directory": "%s", "file": "%s/bad.c", "arguments": ["cc", "-c", "bad.c"]}]\n' "$tmp" "$tmp" >"$tmp/compile_commands.json"

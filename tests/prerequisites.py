@@ -1,23 +1,16 @@
-"""A pytest plugin that skips a test if a program or module that it needs is not installed.
+"""A pytest plugin that skips a test if a program that it needs is not installed.
 
 `make test` cannot install packages without root or without apt, and then runs every test that it can. In CI such a skip is a failure.
 """
 import os
 import pathlib
-import re
 
 import pytest
 
 BUILD = pathlib.Path(os.environ.get("EA_TEST_BUILD", pathlib.Path(__file__).resolve().parents[1] / "build"))
-MODULES = {"google", "google.protobuf", "grpc", "psycopg2", "requests", "yaml"}
-PROGRAMS = {"curl", "g++", "git", "haproxy", "initdb", "nginx", "node", "openssl", "pgbouncer", "pgrep", "postgres", "ps", "psql",
+PROGRAMS = {"curl", "g++", "git", "haproxy", "initdb", "nginx", "openssl", "pgbouncer", "pgrep", "postgres", "ps", "psql",
             "redis-cli", "redis-server", "spin", "systemd-analyze", "/usr/bin/grpc_python_plugin"}
 LINKED_WITH_LIBELECTION = ("crowd_member", "election_", "example-", "library_worker")
-
-
-def missing_module(message):
-    found = re.search(r"No module named '([\w.]+)'", message)
-    return f"the Python module {found[1]} is not installed" if found and found[1] in MODULES else None
 
 
 def missing_libelection():
@@ -43,17 +36,8 @@ def pytest_runtest_setup(item):
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_make_collect_report():
-    report = (yield).get_result()
-    if report.failed:
-        skip(report, missing_module(str(report.longrepr)))
-
-
-@pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(call):
     report = (yield).get_result()
     error = call.excinfo and call.excinfo.value
-    if isinstance(error, ModuleNotFoundError):
-        skip(report, missing_module(str(error)))
-    elif isinstance(error, FileNotFoundError) and error.filename:
+    if isinstance(error, FileNotFoundError) and error.filename:
         skip(report, missing_program(error.filename))

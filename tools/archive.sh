@@ -34,7 +34,7 @@ name=$(basename "$tarball" .tar.gz)-linux-$architecture
 top=$work/$name
 build=$work/source/build
 programs=(election-agent electctl elector)
-BUILD_TARGETS=${programs[*]} "$work/source/tools/build.sh" build "${options[@]}" >&2
+CC=clang-22 BUILD_TARGETS=${programs[*]} "$work/source/tools/build.sh" build "${options[@]}" >&2
 install -D -t "$top/bin" "${programs[@]/#/$build/}"
 tools/check_portable.sh "$top"/bin/*
 

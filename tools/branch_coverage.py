@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs the quick tests in an instrumented build, and prints their coverage by directory. Arguments go to tools/test.py.
 
 A process that is killed by a signal writes no counters, so the code that only such a process runs is reported as untested.

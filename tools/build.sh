@@ -13,17 +13,19 @@ log=${BUILD_LOG:-$(mktemp)} # tools/test.py reads the progress from it
 trap 'rm -f "$log"' EXIT
 
 [ -z "${BUILD_WERROR:-}" ] || set -- "$@" -Dwerror=true
-options="CC=${CC:-cc} $* in $PWD" # a checkout that was moved or copied is configured anew
+CC=$(tools/compiler.sh)
+export CC
+options="CC=$CC $* in $PWD" # a checkout that was moved or copied is configured anew
 if [ "$(cat "$dir/.options" 2>/dev/null)" != "$options" ]; then
     find "$dir/" -mindepth 1 -maxdepth 1 ! -name release -exec rm -rf {} + # `make release` puts its files there
     echo "Configuring $dir"
     # Where Debian's linker, loader and pkg-config look for libraries. Meson knows it only where dpkg-dev is installed.
-    multiarch=$(${CC:-cc} -print-multiarch 2>/dev/null || true)
+    multiarch=$($CC -print-file-name=libc.so 2>/dev/null | sed -nE 's|.*/([^/]+-linux-[^/]+)/libc\.so$|\1|p' || true)
     meson setup "$dir" ${multiarch:+"-Dlibdir=lib/$multiarch"} "$@" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
     printf '%s' "$options" >"$dir/.options"
 fi
 # Meson does not notice when a missing optional library has been installed.
-optional=$(pkg-config --modversion cmocka 2>/dev/null; for name in uv uv_a jansson; do ${CC:-cc} -print-file-name=lib$name.a; done)
+optional=$(pkg-config --modversion cmocka 2>/dev/null; for name in uv uv_a jansson; do $CC -print-file-name=lib$name.a; done)
 if [ -e "$dir/.optional" ] && [ "$(cat "$dir/.optional")" != "$optional" ]; then
     meson setup --reconfigure "$dir" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
 fi

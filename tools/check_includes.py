@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Checks every #include in src against the declared dependencies between modules and layers (ARCHITECTURE.md).
 
 Usage: check_includes.py [ROOT]. Prints each violation as file:line, and exits with status 1 if there is one or if no #include was found.

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Checks that the C source uses the manual's vocabulary, that no struct name is defined twice, and that libelection avoids its stand-ins.
 
 Usage: check_names.py [ROOT]. Prints each violation as file:line, and exits with status 1 if there is one or if no source was found.

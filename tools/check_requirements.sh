@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Lists everything that is missing or too old or too new to build the three programs, and the next step. Meson would stop at the first one.
 # With --packages, prints "DEBIAN_PACKAGE VERSION" for each of them instead, and succeeds.
-# shellcheck disable=SC2317 # program() and library() are called by name
+# shellcheck disable=SC2317 # compiler(), program() and library() are called by name
 set -euo pipefail
 
-read -ra cc <<<"${CC:-cc}"
+read -ra cc <<<"$("$(dirname "$0")/compiler.sh")"
 
 has_header() { "${cc[@]}" -E -x c - <<<"#include <$1>" >/dev/null 2>&1; }
 
@@ -19,6 +19,8 @@ outdated() { # KIND NAME VERSION
     esac 2>/dev/null || return 0
     printf '%s\n' "$3" "$found" | sort -CV || echo "$found"
 }
+
+compiler() { command -v "${cc[0]}" >/dev/null; } # Meson checks the version of a compiler that $CC selects
 
 program() { # NAME VERSION
     command -v "$1" >/dev/null && { [ "$2" = 0 ] || printf '%s\n' "$2" "$("$1" --version)" | sort -CV; }
@@ -48,7 +50,7 @@ lmdb_is_too_new() {
 # The kind, the name, the minimum version or 0, and the packages of Debian, Fedora and Arch Linux.
 # "a|b" is a if the release has it, otherwise b.
 requirements=(
-    "program ${cc[0]} 0 gcc gcc gcc"
+    "compiler compiler 0 clang-22 gcc gcc"
     "program meson 1.0.0 meson meson meson"
     "program ninja 0 ninja-build ninja-build ninja"
     "program pkg-config 0 pkg-config pkgconf-pkg-config pkgconf"
@@ -92,7 +94,10 @@ for requirement in "${requirements[@]}"; do
     if [ "${install[0]:-}" = dnf ]; then package=$fedora; else package=$arch; fi
     [[ " ${packages[*]:-} " == *" $package "* ]] || packages+=("$package")
     found=$(outdated "$kind" "$name" "$version")
-    [ "$kind" = program ] || kind="development files"
+    case $kind in
+    compiler) kind=program name="GCC >= 16 or clang >= 22" found=$(cc -dumpversion 2>/dev/null || true) ;;
+    library) kind="development files" ;;
+    esac
     [ "$name" != glibc ] || kind+="; musl is not supported"
     [ -z "$found" ] || kind="found $found" too_old=true
     [ "$version" = 0 ] || name+=" >= $version"

@@ -13,7 +13,7 @@ trap 'rm -rf "$work"' EXIT
 # Each function runs in a copy of clients/LANGUAGE and prints the path of the package.
 
 build_python() {
-    /usr/bin/python3 -m build --wheel --no-isolation --outdir "$out" >&2
+    python3 -m build --wheel --no-isolation --outdir "$out" >&2
     local wheel=$out/election_agent_client-$version-py3-none-any.whl
     chmod 644 "$wheel" # the build backend leaves it readable only by its owner
     ls "$wheel"

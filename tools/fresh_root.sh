@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs `make run`, the README's demo and `make test` in a new minimal Debian root, where no installed package can hide a
 # missing installation step. It tests the tracked files as they are in the working tree, unpacked from a ZIP file into a
-# path with a space.
+# path with a space. The root gets copies of this machine's Python and Node.js, which `make run` must not need.
 #
 #   fresh_root.sh [--as-root] [--keep] [--release] [SUITE]
 #
@@ -12,9 +12,21 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH=$PATH:/usr/sbin
 
+# sudo would replace PATH.
+if [ -z "${PYTHON_PREFIX:-}" ]; then
+    tools/check_runtimes.sh python node
+    PYTHON_PREFIX=$(python3 -c 'import os, sys; print(os.path.realpath(sys.base_prefix))')
+    NODE_PREFIX=$(node -p 'path.resolve(process.execPath, "../..")')
+    export PYTHON_PREFIX NODE_PREFIX
+fi
+if [ "$PYTHON_PREFIX" = /usr ]; then
+    echo "cannot create a Debian root: Python must be installed in a directory of its own, so that it can be copied" >&2
+    exit 77
+fi
 if [ "$(id -u)" != 0 ]; then
     sudo -n true 2>/dev/null || { echo "cannot create a Debian root: root privileges are required" >&2; exit 77; }
-    exec sudo --preserve-env=DEBIAN_MIRROR,JAVA_HOME,SSL_CERT_FILE,http_proxy,https_proxy,no_proxy tools/fresh_root.sh "$@"
+    exec sudo --preserve-env=DEBIAN_MIRROR,JAVA_HOME,NODE_PREFIX,PYTHON_PREFIX,SSL_CERT_FILE,http_proxy,https_proxy,no_proxy \
+        tools/fresh_root.sh "$@"
 fi
 
 user=user keep=false release=false suite=bookworm
@@ -37,8 +49,18 @@ root=$(mktemp -d "/var/tmp/election-$suite.XXXXXX")
 trap 'if $keep; then echo "The root remains in $root"; else rm -rf --one-file-system "$root"; fi' EXIT
 echo "Creating a Debian $suite root, to run the commands as $user"
 if $release; then unpacker=git; else unpacker=unzip; fi
-tools/debian_root.sh create "$root" "$suite" "make,$unpacker,sudo,ca-certificates"
+tools/debian_root.sh create "$root" "$suite" "make,$unpacker,sudo,ca-certificates,libatomic1" # Node.js needs the last one
+# Debian's installer and its container images add this source. On Debian 12, only it has clang-22.
+echo "deb ${DEBIAN_MIRROR:-http://deb.debian.org/debian}-security $suite-security main" >>"$root/etc/apt/sources.list"
 cp "${SSL_CERT_FILE:-/etc/ssl/certs/ca-certificates.crt}" "$root/etc/host-ca.crt" # for a proxy with a private CA
+
+runtimes=/opt/runtimes/bin
+mkdir -p "$root$runtimes"
+cp -a "$PYTHON_PREFIX" "$root/opt/python"
+ln -s /opt/python/bin/python3 "$root$runtimes"
+cp -a "$NODE_PREFIX"/bin/{node,npm,npx} "$root$runtimes"
+install -d "$root/opt/runtimes/lib/node_modules"
+cp -a "$NODE_PREFIX/lib/node_modules/npm" "$root/opt/runtimes/lib/node_modules"
 
 home=/root path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 if [ $user != root ]; then
@@ -52,7 +74,7 @@ git clone --quiet --no-hardlinks . "$root$checkout"
 git diff --binary HEAD | git -C "$root$checkout" apply --index --allow-empty
 if $release; then
     cp -rL "$JAVA_HOME" "$root/opt/jdk"
-    path=/opt/jdk/bin:$path
+    path=/opt/jdk/bin:$runtimes:$path
     command=(make -C "$checkout" release)
 else
     download="election-agent-main (1)" # the name of a second download
@@ -60,18 +82,21 @@ else
     git -C "$root$checkout" archive --prefix="$download/" --output="$root$home/source.zip" "$tree"
     rm -rf "${root:?}$checkout"
     chroot "$root" unzip -q "$home/source.zip" -d "$home"
-    command=("$home/$download/tools/readme_commands.sh")
+    command=("$home/$download/tools/readme_commands.sh" "$runtimes")
 fi
 chroot "$root" chown -R $user: $home
 
 # With CI set, a skip fails unless it is listed. Otherwise a package that is not installed would only cause skips.
 environment=(HOME="$home" USER="$user" PATH="$path" CI=true EA_TEST_EXPECTED_SKIPS=tests/expected_skips_fresh.txt
-    BUILD_WERROR=true NODE_EXTRA_CA_CERTS=/etc/host-ca.crt)
-for name in http_proxy https_proxy no_proxy; do
+    BUILD_WERROR=true NODE_EXTRA_CA_CERTS=/etc/host-ca.crt PIP_CERT=/etc/host-ca.crt)
+for name in PIP_INDEX_URL http_proxy https_proxy no_proxy; do
     [ -z "${!name:-}" ] || environment+=("$name=${!name}")
 done
 if registry=$(npm config get registry 2>/dev/null); then
     environment+=("npm_config_registry=$registry")
+fi
+if index=$(python3 -m pip config get global.index-url 2>/dev/null); then
+    environment+=("PIP_INDEX_URL=$index")
 fi
 
 # debhelper depends on man-db, whose timer only indexes the man pages.

@@ -1,4 +1,4 @@
-#!/usr/bin/python3 -B
+#!/usr/bin/env python3
 """Generates docs/reference/api.md and api/openapi.yaml. With --check, fails if either is out of date."""
 import argparse
 import collections

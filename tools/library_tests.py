@@ -3,7 +3,6 @@
 As a program, it runs one suite.
 """
 import argparse
-import importlib.util
 import os
 import pathlib
 import re
@@ -50,9 +49,9 @@ def count_go(output: str) -> Counts:
 
 
 def count_node(output: str) -> Counts:
-    """Reads the summary of the TAP reporter or the spec reporter, depending on the version of Node.js."""
+    """Reads the summary of the spec reporter."""
     def total(names: str) -> int:
-        return sum(map(int, re.findall(rf"^[#ℹ] (?:{names}) (\d+)$", output, re.M)))
+        return sum(map(int, re.findall(rf"^ℹ (?:{names}) (\d+)$", output, re.M)))
 
     skips = (skip("typescript", "skipped by npm test") for _ in range(total("skipped|todo")))
     return sum(skips, Counts(total("pass"), total("fail|cancelled")))
@@ -65,17 +64,11 @@ def version(pattern: str, *command: str) -> int:
 
 
 def python() -> Counts:
-    """Prefers the Python in PATH, because Debian's, which runs this script, is older than the library requires."""
-    program = "python3" if version(r"pytest (\d+)", "python3", "-m", "pytest", "--version") else sys.executable
-    if program == sys.executable and not importlib.util.find_spec("pytest"):
-        return skip("python", "pytest is not installed, so no Python test ran")
     with tempfile.TemporaryDirectory() as work:
-        return run_suite("python", from_reports(work), [program, "-m", "pytest", "-q", "-p", "no:cacheprovider", f"--junitxml={work}/report.xml"])
+        return run_suite("python", from_reports(work), [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", f"--junitxml={work}/report.xml"])
 
 
 def typescript() -> Counts:
-    if version(r"v(\d+)", "node", "--version") < 18 or not shutil.which("npm"):
-        return skip("typescript", "Node.js 18 or later is not installed")
     if not (ROOT / "clients/typescript/node_modules/.bin/tsc").exists():
         return skip("typescript", "the TypeScript compiler is not installed; run tools/deps.sh clients")
     return run_suite("typescript", count_node, ["FORCE_COLOR=0", "npm", "test"])

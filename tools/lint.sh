@@ -3,6 +3,7 @@
 # lint.sh quick: only what takes seconds, on the optimised build.
 set -uo pipefail
 cd "$(dirname "$0")/.."
+PATH=$PWD/.deps/venv/bin:$PATH
 failed=0
 passed=0
 
@@ -64,8 +65,8 @@ finish() {
     exit
 }
 
-check "include directions" /usr/bin/python3 tools/check_includes.py .
-check "vocabulary and struct names" /usr/bin/python3 tools/check_names.py .
+check "include directions" tools/check_includes.py .
+check "vocabulary and struct names" tools/check_names.py .
 check "files over 800 lines" too_long
 check "documents wider than 100 columns" wide
 if [ "${1:-}" = quick ]; then
@@ -73,21 +74,21 @@ if [ "${1:-}" = quick ]; then
     finish
 fi
 # Each version of clang-format lays out macros differently. Debian 12 and 13 both have this one.
-check "layout (make format)" clang-format-19 --dry-run -Werror "${files[@]}"
+check "layout (make format)" clang-format-22 --dry-run -Werror "${files[@]}"
 check "every gate bites" bash tests/lint_selftest.sh
 # Nothing of it is run but what checks the documents: to read the sources, generated headers suffice.
-check "what the analysers read" env CC=clang BUILD_TARGETS="gen_docs gen_docs_electctl src/agent/version.h src/electctl/version.h src/elector/version.h" \
+check "what the analysers read" env CC=clang-22 BUILD_TARGETS="gen_docs gen_docs_electctl src/agent/version.h src/electctl/version.h src/elector/version.h" \
     tools/build.sh build-lint -Doptimization=0 -Ddebug=false
 check "clang-tidy" tidy
 check "new C tests, shell scripts, Lua and JavaScript" tools/lint_added.sh build-lint
 check "cppcheck" cppcheck --quiet --error-exitcode=1 --inline-suppr --std=c11 --force --max-configs=1 -j "$(nproc)" \
     --suppress=missingIncludeSystem --suppress=unusedFunction --suppress=normalCheckLevelMaxBranches \
     --enable=warning,performance,portability -I src "${sources[@]}"
-check "Python (pyflakes)" pyflakes3 "${pythons[@]}"
-# flake8 honors the noqa on imported fixtures. F811 is reported for every test that uses one.
-check "Python tests (flake8)" flake8 --select=E9,F --extend-ignore=F811 --extend-exclude=node_modules tests
+check "Python (ruff)" ruff check --no-cache --isolated --target-version py315 --select E9,F "${pythons[@]}"
+# F811 is reported for every test that uses an imported fixture.
+check "Python tests (ruff)" ruff check --no-cache --isolated --target-version py315 --select E9,F --ignore F811 tests
 check "Python (mypy)" types "${pythons[@]}"
-check "layout of the outage and failure benchmarks (ruff format bench)" env PATH="$PATH:$PWD/.deps/ruff/bin" ruff format --no-cache --diff bench
+check "layout of the outage and failure benchmarks (ruff format bench)" ruff format --no-cache --diff bench
 check "client libraries" tools/lint_clients.sh
 check "linearizability checker" porcupine
 check "GitHub workflows" env PATH="$PATH:$PWD/.deps/actionlint/bin" actionlint .github/workflows/*.yml

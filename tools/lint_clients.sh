@@ -3,7 +3,7 @@
 # Usage: lint_clients.sh [python] [typescript] [go] [java]   (default: all four)
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
-PATH=$PWD/.deps/golangci-lint/bin:$PATH:$PWD/.deps/ruff/bin
+PATH=$PWD/.deps/golangci-lint/bin:$PWD/.deps/venv/bin:$PATH
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 status=0

@@ -1,4 +1,5 @@
 #!/usr/bin/env bash
+# readme_commands.sh [DIRECTORY]: DIRECTORY has the runtimes, and is in PATH only for `make test`.
 # Follows the README: `make run`, the demo in two terminals, and `make test`. The agent gets free ports instead of its defaults.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -51,5 +52,5 @@ wait
 echo "The README's demo works"
 
 SECONDS=0
-make test
+PATH=${1:+$1:}$PATH make test
 echo "make test: finished after $SECONDS s"

@@ -8,7 +8,7 @@ dir=$(realpath "$1")
 root=$dir/root architecture=${2:-arm64}
 packages=(
     libc6-dev libcmocka-dev libcurl4-openssl-dev libhiredis-dev libjansson-dev liblmdb-dev libnghttp2-dev libpq-dev
-    libprotobuf-c-dev libssl-dev libuv1-dev libxxhash-dev libyaml-dev zlib1g-dev ca-certificates
+    libprotobuf-c-dev libssl-dev libuv1-dev libxxhash-dev libyaml-dev zlib1g-dev ca-certificates libgcc-12-dev
 )
 
 mkdir -p "$dir"/apt/{lists,archives,empty}/partial
@@ -48,9 +48,9 @@ fi
 
 [ "$architecture" = arm64 ] || exit 0
 cross="[binaries]
-c = ['aarch64-linux-gnu-gcc', '--sysroot=$root']
-ar = 'aarch64-linux-gnu-ar'
-strip = 'aarch64-linux-gnu-strip'
+c = ['clang-22', '--target=aarch64-linux-gnu', '--sysroot=$root']
+c_ld = 'lld-22'
+ar = 'ar'
 pkgconfig = 'pkg-config'
 
 [properties]

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Builds the project and runs its tests. The last line is `N passed, N failed, N skipped`.
 
     tools/test.py                    the release build without thorough tests and repetitions, and the quick lint checks
@@ -23,7 +23,6 @@ import argparse
 import concurrent.futures
 import functools
 import glob
-import importlib.util
 import json
 import os
 import pathlib
@@ -46,7 +45,7 @@ sys.path.append(str(ROOT / "tests"))
 import machine_state  # noqa: E402
 
 MACHINE_STATE = machine_state.snapshot()
-PYTHON = "/usr/bin/python3"
+PYTHON = sys.executable
 CORES = max(2, os.cpu_count() or 2)
 JOBS_MAX = 18
 # Python tests spend much of their time waiting, so several share a core. Each worker costs two CPU seconds to start.
@@ -67,15 +66,15 @@ NO_TESTS_STATUS = 5  # pytest's exit status if no test matches
 # Line tables are enough for a sanitizer's stack traces, and compile and link faster than full debug information.
 SANITIZED = ["-Doptimization=1", "-Ddebug=false", "-Dc_args=-gline-tables-only", "-Db_lundef=false"]
 BUILDS: dict[str, dict[str, Any]] = {
-    "release": {"dir": "build", "cc": "cc", "options": ["-Dbuildtype=release", "-Ddebug=true"]},
+    "release": {"dir": "build", "options": ["-Dbuildtype=release", "-Ddebug=true"]},
     "asan": {
         "dir": "build-asan",
-        "cc": "clang",
+        "cc": "clang-22",
         "options": [*SANITIZED, "-Db_sanitize=address,undefined"],
     },
     "tsan": {
         "dir": "build-tsan",
-        "cc": "clang",
+        "cc": "clang-22",
         "options": [*SANITIZED, "-Db_sanitize=thread"],
         # The other tests run a single thread.
         "tests": re.compile(r"unit-(base-(flight|log)|client-|kube-client_resolve|metrics-|net-(connect|dns|loop)|store-(embedded_(?!table)|store))|conformance-.*-3-lanes"),
@@ -90,7 +89,7 @@ BUILDS: dict[str, dict[str, Any]] = {
     },
 }
 # Takes the place of the release build with --sample, because it compiles several times as fast. `make test` covers the optimized code.
-SAMPLE_BUILD = {"dir": "build-sample", "cc": "cc", "options": ["-Doptimization=0", "-Ddebug=false"], "targets": "installed tests/conformance/server_clock.so tests/volatile_disk.so"}
+SAMPLE_BUILD = {"dir": "build-sample", "options": ["-Doptimization=0", "-Ddebug=false"], "targets": "installed tests/conformance/server_clock.so tests/volatile_disk.so"}
 
 # C tests that start another program, by the beginning of their names. tests/conftest.py skips the Python tests that lack one.
 C_TEST_PROGRAMS = {"conformance-redis": "redis-server", "conformance-postgres": "postgres", "unit-kube-tls": "openssl"}
@@ -104,13 +103,6 @@ SANITIZERS = {
 
 def has_program(name: str) -> bool:
     return bool(shutil.which(name) or glob.glob(f"/usr/lib/postgresql/*/bin/{name}"))
-
-
-def has_module(name: str) -> bool:
-    try:
-        return importlib.util.find_spec(name) is not None
-    except ModuleNotFoundError:  # its parent package
-        return False
 
 
 def c_tests(name: str, suites: set[str], pattern: str | None = None) -> dict[str, list[str]]:
@@ -127,7 +119,8 @@ def c_tests(name: str, suites: set[str], pattern: str | None = None) -> dict[str
 
 def build(name: str, priority: Sequence[str]) -> bool:
     spec = BUILDS[name]
-    command, env = [*priority, "tools/build.sh", spec["dir"], *spec["options"]], {**os.environ, "CC": spec["cc"], "BUILD_TARGETS": spec.get("targets", "")}
+    command = [*priority, "tools/build.sh", spec["dir"], *spec["options"]]
+    env = {**os.environ, "CC": spec.get("cc", os.environ.get("CC", "")), "BUILD_TARGETS": spec.get("targets", "")}
     result = None
     if "programs" in spec:
         result = run(command, {**env, "BUILD_TARGETS": "build.ninja"}, IDLE_SILENCE_S)
@@ -205,8 +198,6 @@ def pytest_env(name: str, part: str) -> dict[str, str]:
 
 
 def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part: str = "all") -> Counts:
-    if not has_module("pytest"):
-        return count_skip(name, what, "pytest is not installed, so no Python test ran")
     directory = ROOT / BUILDS[name]["dir"]
     junit, selection, count = (directory / f"pytest-{what}-{part}.{suffix}" for suffix in ("xml", "json", "progress"))
     for file in junit, selection, count:
@@ -241,7 +232,7 @@ def find_tests(name: str, pattern: str) -> list[str] | None:
 
 def workers(count: int) -> list[str]:
     """pytest's arguments for that many processes."""
-    return ["-n", str(min(JOBS_MAX, count)), *DISTRIBUTION] if has_module("xdist") else []
+    return ["-n", str(min(JOBS_MAX, count)), *DISTRIBUTION]
 
 
 def run_pass(title: str, *jobs: Callable[[], Counts]) -> Counts:
@@ -288,8 +279,8 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
 
 
 def lint(quick: bool) -> Counts:
-    if quick and not (has_program("git") and (ROOT / ".git").exists() and has_module("yaml") and has_module("google.protobuf")):
-        return count_skip("lint", "quick checks", "the lint checks need a git checkout, python3-yaml and python3-protobuf")
+    if quick and not (has_program("git") and (ROOT / ".git").exists()):
+        return count_skip("lint", "quick checks", "the lint checks need a git checkout")
     # At idle priority, the quick checks would outlast the tests on a busy machine.
     command = ["tools/lint.sh", "quick"] if quick else [*IDLE, "tools/lint.sh"]
     # `make lint` sets no limit for the analyzer.
@@ -338,6 +329,7 @@ def main() -> int:
     names = [name for name in BUILDS if name in wanted]
     quick = not (options.all or options.rest or options.sample) and options.only in (None, ["coverage"])
     handle_signals()
+    os.environ["PATH"] = f"{os.path.dirname(PYTHON)}:{os.environ['PATH']}"  # some C tests and tools start python3
     if options.sample:
         BUILDS["release"] = SAMPLE_BUILD
     if options.build_only:
@@ -350,8 +342,6 @@ def main() -> int:
     total = Counts()
     began = time.monotonic()
     report(f"EA_TEST_SEED={os.environ.setdefault('EA_TEST_SEED', str(random.randrange(1, 1 << 24)))}")
-    if names and not has_module("xdist"):
-        total += count_skip(names[0], "parallel execution", "pytest-xdist is not installed, so the Python tests run one at a time")
     background, library_runner = (concurrent.futures.ThreadPoolExecutor(1) for _ in range(2))
     try:
         is_thorough = "release" in wanted and not quick
@@ -392,4 +382,6 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    if pathlib.Path(sys.prefix).resolve() != (ROOT / ".deps/venv").resolve():
+        sys.exit("the tests need their Python environment; run `make deps-test && . .deps/venv/bin/activate`")
     sys.exit(main())

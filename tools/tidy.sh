@@ -3,8 +3,6 @@
 #
 # TIDY_NODES: how many states of a function the analyser looks at before it goes on to the next one; its own limit unless told.
 # It takes nearly all the time: with 40000 a quarter.
-#
-# One file a process: version 14 mixes up its knowledge of va_list when it reads several in a row.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 build=$1
@@ -16,7 +14,7 @@ if [ -n "${TIDY_NODES:-}" ]; then
     done
 fi
 # With -O2, system headers define the same macros and inline functions as in a release build.
-out=$(printf '%s\n' "$@" | xargs -P "$(nproc)" -n 1 clang-tidy --quiet --config-file=.clang-tidy --extra-arg=-O2 "${limit[@]}" -p "$build" 2>&1)
+out=$(printf '%s\n' "$@" | xargs -P "$(nproc)" -n 1 clang-tidy-22 --quiet --config-file=.clang-tidy --extra-arg=-O2 "${limit[@]}" -p "$build" 2>&1)
 code=$?
 grep -E 'warning:|error:' <<<"$out" | sort -u
 # A finding makes clang-tidy, and so xargs, fail; so does a file that it could not read at all.

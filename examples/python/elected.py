@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Calls libelection through ctypes to use Redis without an agent. Usage: elected.py NAME [REDIS_URL,...]"""
 import ctypes as c
 import functools

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A candidate on the raw gRPC Hold stream, for client authors. Applications should use a library, as leader.py does.
 
 Usage: hold.py NAME ELECTION HOST:PORT...

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Work on one process at a time. Usage: leader.py NAME ELECTION ENDPOINT...
 
 For a secured agent, set ELECTION_BEARER and ELECTION_TLS_CA.

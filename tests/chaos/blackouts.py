@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Cuts leaders off from their store and from DNS, beginning with a renewal. README.md describes the test."""
 import argparse
 import asyncio

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Checks under faults that no checkpoint is lost or returns, as README.md describes."""
 import argparse
 import concurrent.futures

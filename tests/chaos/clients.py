@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Many candidates in one process, as stupid as real ones, half of them over gRPC and half over HTTP/1.1.
 
 They have no patience and ask the other agent, crash in the middle of a request and come back under their name or a new one, freeze for
@@ -192,9 +192,8 @@ class Candidate:
             await asyncio.wait([life, self.crowd.over], timeout=crash, return_when=asyncio.FIRST_COMPLETED)
             if life.done():
                 life.result()
-            while not life.done():  # wait_for of Python 3.11 can swallow a cancellation
-                life.cancel()
-                await asyncio.wait([life], timeout=0.05)
+            life.cancel()
+            await asyncio.wait([life])
             for wire in self.wires:
                 await wire.close()
             if self.crowd.over.done():

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A crowd: 50 processes with libelection (member.c) compete for one election on 3 redis-servers, while from a seed they are killed, stopped
 and started again, and the servers too, some of them empty. Each leader appends its token to a file that all share, guarded by a token check.
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs rounds of the random test of every client's election loop, which README.md describes. A failed round prints its history."""
 import argparse
 import concurrent.futures

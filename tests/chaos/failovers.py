@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Commands of `electctl run` that are driven from one candidate to the next, and never run twice at once.
 
     failovers.py [--failovers 1000] [--seed N]

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs rounds of the random test of Jobs, which README.md describes. A failed round prints its plan and its history."""
 import argparse
 import collections

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Checks real agents for linearizability under faults, as README.md describes. The clients and the checker are in porcupine/."""
 import argparse
 import collections

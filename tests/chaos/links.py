@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The network between agents and nodes: a TCP proxy with one listener for every link, each of which can be troubled by itself.
 
     links.py NODE_PORT... --agents N

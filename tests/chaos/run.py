@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Chaos on real processes: 3 redis-servers, 2 agents, 50 clients, and faults from a seed. The judge (tests/integration/harness/history.py)
 decides over everything the clients saw.
 

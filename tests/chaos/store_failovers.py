@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Fails over replicated stores under agents, `electctl run --store` and libelection. README.md describes the checks.
 
 The last line is `N passed, N failed, N skipped`, in failovers. A failure skips the remaining failovers of its store and kind.

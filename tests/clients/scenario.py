@@ -2,6 +2,7 @@
 import functools
 import pathlib
 import subprocess
+import sys
 import textwrap
 
 import pytest
@@ -57,6 +58,5 @@ def ask(adapter, command, event=None):
 def python_program(rig, code, **variables):
     """Starts a short program that uses the Python library and the rig's agent."""
     imports = "import asyncio, queue, threading\nfrom election_agent import *\n"
-    python = "/usr/bin/python3" if "psycopg2" in code else sdk.python()
-    return rig.spawn(python, "-c", imports + textwrap.dedent(code), PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=rig.agent.url,
+    return rig.spawn(sys.executable, "-c", imports + textwrap.dedent(code), PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=rig.agent.url,
                      **variables)

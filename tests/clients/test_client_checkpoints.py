@@ -1,4 +1,5 @@
 """A lease reads and writes the checkpoint of its election."""
+import sys
 import threading
 
 import pytest
@@ -98,7 +99,7 @@ def test_checkpoints_fail_over_and_an_outage_is_not_an_empty_checkpoint(rig):
 
 
 BURSTS = {
-    "python": ["/usr/bin/python3", "-Bc", """
+    "python": [sys.executable, "-Bc", """
 import asyncio
 from election_agent import AsyncElection
 async def work(lease):
@@ -121,7 +122,7 @@ def test_concurrent_writes_are_merged_and_the_last_wins(bare_rig, runtime):
 
 # The work starts a write, and two more once the file SENT exists. It awaits none of them.
 UNAWAITED = {
-    "python": ["/usr/bin/python3", "-Bc", """
+    "python": [sys.executable, "-Bc", """
 import asyncio, os, sys
 from election_agent import AsyncElection, AsyncShards
 writes = []
@@ -176,7 +177,7 @@ def test_the_last_write_passes_a_hung_one_and_precedes_the_resignation(bare_rig,
 
 # The work leaves a write pending, and returns when its lease is canceled.
 ABANDONS_A_WRITE = {
-    "python": ["/usr/bin/python3", "-Bc", """
+    "python": [sys.executable, "-Bc", """
 import asyncio
 from election_agent import AsyncElection
 writes = []
@@ -220,6 +221,6 @@ asyncio.run(main())"""
 
 
 def test_tasks_that_outlive_the_work_cannot_delay_the_resignation(bare_rig):
-    program = bare_rig.spawn("/usr/bin/python3", "-Bc", WRITES_AFTER_THE_WORK, cwd=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.proxy.url)
+    program = bare_rig.spawn(sys.executable, "-Bc", WRITES_AFTER_THE_WORK, cwd=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.proxy.url)
     assert program.ended(60) == 0, program.output
     assert "the lease has ended" in program.output, program.output

@@ -1,6 +1,7 @@
 """Programs that were written against a release work with today's libraries, and its libraries and agent work beside today's."""
 import re
 import shutil
+import sys
 import time
 
 import pytest
@@ -74,7 +75,7 @@ def programs_with_released_library(release, language, directory, *paths):
                     "--outDir", package / "dist", *library.glob("src/*ts"), cwd=directory)
         shutil.copy(library / "package.json", package)
         return [["node", program] for program in programs]
-    return [["env", f"PYTHONPATH={library}/src", sdk.python(), program] for program in programs]
+    return [["env", f"PYTHONPATH={library}/src", sys.executable, program] for program in programs]
 
 
 @pytest.mark.parametrize("release", SAMPLE)

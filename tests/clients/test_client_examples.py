@@ -31,8 +31,6 @@ def waits(program, leader):
 @pytest.mark.parametrize("example", ["python", "hold", *(pytest.param(name, marks=pytest.mark.thorough) for name in ("typescript", "go", "java"))])
 @pytest.mark.repetition(quick="hold")
 def test_an_example_hands_over_on_a_secured_agent(bare_rig, pki, example):
-    if example == "hold":
-        pytest.importorskip("grpc")
     url = bare_rig.secure_agent(pki, AUTH_TOKENS_FILE=bare_rig.tokens_file(s3cret="candidate *"))
     agent, command = bare_rig.servers[-1], FROM_CHECKOUT.get(example) or sdk.command(example, "leader")
     endpoint = url if example in ("go", "java") else f"localhost:{agent.grpc_port}"

@@ -122,7 +122,6 @@ def test_python_restarts_work_with_fresh_thread_local_state(bare_rig, candidate)
             local.connection = "broken"
             raise ConnectionError
 
-        # Close before the exit, because Python 3.11.2 can crash if a thread starts during it (CPython issue 108987).
         with {candidate} as candidate:
             candidate.supervise(work)
             assert [seen.get(), seen.get()] == [{{}}, {{}}]

@@ -1,5 +1,7 @@
 """No library alters metadata or a checkpoint silently. An invalid checkpoint is rejected. Go and Java replace invalid metadata
 with a warning, and the others report an error."""
+import sys
+
 import pytest
 
 from harness import sdk
@@ -37,7 +39,7 @@ def test_local_stores_invalid_text_exactly_with_a_warning(bare_rig, language):
 
 
 @pytest.mark.parametrize("language, command", [
-    ("python", ["/usr/bin/python3", "-Bc", r"from election_agent import Election; Election('job', metadata='\ud83d').run(print)"]),
+    ("python", [sys.executable, "-Bc", r"from election_agent import Election; Election('job', metadata='\ud83d').run(print)"]),
     ("typescript", ["node", "-e", r"new (require('election-agent-client').Election)('job', { metadata: '\ud83d' }).run(() => {})"]),
 ], ids=["python", "typescript"])
 def test_metadata_with_an_unpaired_surrogate_is_rejected(bare_rig, language, command):

@@ -1,6 +1,5 @@
 """The manual's job examples complete once through a restart of the database. tests/frameworks has those that need a framework."""
 import functools
-import os
 import shutil
 
 import pytest
@@ -77,7 +76,7 @@ def test_each_example_completes_once(bare_rig):
     for name, text in {"reports.py": job_recipes.REPORTS, "report.mjs": REPORT_MJS, "wsgi.py": "from wsgiref.simple_server import demo_app as app\n",
                        "billing.py": recipe("python") + BILLING, "guide.py": GUIDE.format(python_programs.snippet("docs/guides/jobs.md"))}.items():
         (home / name).write_text(text)
-    spawn = functools.partial(bare_rig.spawn, PYTHONPATH=sdk.library("python"), PATH=f"/usr/bin:{os.environ['PATH']}", PORT=free_port())
+    spawn = functools.partial(bare_rig.spawn, PYTHONPATH=sdk.library("python"), PORT=free_port())
     with Restart(bare_rig) as restart:
         restart.add("guide", BERLIN, functools.partial(spawn, "python3", "guide.py"))
         restart.add("uwsgi", UTC, functools.partial(spawn, "bash", "-c", f"exec {python_programs.command('uwsgi')}"))

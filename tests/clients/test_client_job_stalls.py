@@ -4,6 +4,7 @@ import os
 import pathlib
 import re
 import signal
+import sys
 import time
 
 import pytest
@@ -302,7 +303,7 @@ def test_a_blocked_worker_of_a_node_cluster_keeps_its_job(bare_rig, tmp_path, st
 @pytest.mark.parametrize("hidden_from, runs", [("startup", 2), ("run", 1)])
 def test_a_process_that_the_agent_cannot_inspect_runs_its_jobs_and_is_reported_once(bare_rig, hidden_from, runs):
     as_in_a_container = ["setpriv", "--bounding-set=-sys_ptrace"] if os.getuid() == 0 else []
-    service = bare_rig.spawn(*as_in_a_container, BUILD / "election-agent", "exec", "--store=memory", "--", sdk.python(), "-c", NOT_DUMPABLE, hidden_from,
+    service = bare_rig.spawn(*as_in_a_container, BUILD / "election-agent", "exec", "--store=memory", "--", sys.executable, "-c", NOT_DUMPABLE, hidden_from,
                              PYTHONPATH=sdk.library("python"))
     service.wait_for(lambda: service.log.count("ran") >= runs and "cannot watch a job's process" in service.output, "the runs and the warning", 20)
     [warning] = [line for line in service.log if line != "ran"]

@@ -72,8 +72,6 @@ def test_pm2(bare_rig, tmp_path):
 
 
 def test_next_js(bare_rig, tmp_path):
-    if sdk.execute("node", "-p", "parseInt(process.versions.node) < 20", cwd=tmp_path).strip() == "true":
-        pytest.skip("Next.js needs Node.js 20")
     write_project(tmp_path, "instrumentation.js", "next", "react", "react-dom")
     (tmp_path / "app").mkdir()
     (tmp_path / "app/route.js").write_text("export const GET = () => Response.json(globalThis.jobs.status().storeReached)\n")

@@ -1,4 +1,6 @@
 """An outage of the store interrupts the work for no longer than it lasts. Waiting for a lease to expire would fail each test."""
+import sys
+
 import pytest
 
 from fault_proxy import forward, replace, unavailable
@@ -120,7 +122,7 @@ def test_a_canceled_asyncio_task_stops_repeating_its_checkpoint(bare_rig):
         asyncio.run(AsyncElection("job", term=600).run(work))
     """
     bare_rig.proxy.faults["PUT"] = [unavailable] * 1000
-    program = bare_rig.spawn(sdk.python(), "-c", code, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.proxy.url)
+    program = bare_rig.spawn(sys.executable, "-c", code, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.proxy.url)
     assert program.ended(30) == 0 and RETRYING in program.output, program.output
 
 

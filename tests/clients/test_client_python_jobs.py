@@ -1,4 +1,6 @@
 """The behavior of Jobs and the watchdog that only Python has."""
+import sys
+
 import pytest
 
 from harness import sdk
@@ -329,7 +331,7 @@ jobs = Jobs(endpoints={None if is_private else bare_rig.agent.url!r}, after_run=
 jobs.add("report", "@every 1s", print)
 jobs.run()
 """
-    program = bare_rig.spawn(BUILD / "election-agent", "exec", "--store=memory", "--", "/usr/bin/python3", "-c", code, PYTHONPATH=sdk.library("python"))
+    program = bare_rig.spawn(BUILD / "election-agent", "exec", "--store=memory", "--", sys.executable, "-c", code, PYTHONPATH=sdk.library("python"))
     assert program.ended(60) == 0 and ("threads are monkey-patched" in program.output) != is_private, program.output
 
 
@@ -344,7 +346,7 @@ jobs = Jobs(after_run=lambda: jobs.close())
 jobs.add("report", "{owed(bare_rig.agent).schedule}", print)
 jobs.run()
 """
-    program = bare_rig.spawn("/usr/bin/python3", "-c", code, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url)
+    program = bare_rig.spawn(sys.executable, "-c", code, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url)
     assert program.ended(60) == 0 and last_attempt(bare_rig.agent)[0] == "succeeded", program.output
     warnings = [line for line in program.log if "threads are monkey-patched" in line]
     assert [library in line and "separate process" in line for line in warnings] == ([True] if library else [])

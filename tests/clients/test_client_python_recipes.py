@@ -1,6 +1,4 @@
 """The uWSGI recipe in docs/clients/python.md, with its command. tests/frameworks covers the other recipes."""
-import os
-
 import pytest
 
 import job_recipes
@@ -12,8 +10,7 @@ pytestmark = pytest.mark.thorough
 
 
 def spawn(rig, command, **variables):
-    path = f"/usr/bin:{os.environ['PATH']}"  # python3 must be the version of uWSGI's plugin
-    return rig.spawn("bash", "-c", f"exec {command}", PATH=path, TZ="UTC", PYTHONPATH=sdk.library("python"), PORT=free_port(), **variables)
+    return rig.spawn("bash", "-c", f"exec {command}", TZ="UTC", PYTHONPATH=sdk.library("python"), PORT=free_port(), **variables)
 
 
 def test_uwsgi_runs_each_time_once_and_finishes_its_run_after_sigterm(bare_rig, pki):

@@ -1,6 +1,7 @@
 """close_on() in the Python library. tests/frameworks runs every example with child processes on the newest Python."""
 import re
 import signal
+import sys
 import textwrap
 
 import pytest
@@ -24,13 +25,13 @@ def blocked():
 
 
 def run(script):
-    sdk.execute("timeout", "60", sdk.python(), "-c", PRELUDE + textwrap.dedent(script), cwd="/", PYTHONPATH=sdk.library("python"),
+    sdk.execute("timeout", "60", sys.executable, "-c", PRELUDE + textwrap.dedent(script), cwd="/", PYTHONPATH=sdk.library("python"),
                 ELECTION_ENDPOINTS="local://")
 
 
 def test_the_readme_program_uses_child_processes_and_resigns_on_sigterm(bare_rig):
     (bare_rig.directory / "app.py").write_text(python_programs.with_children(bare_rig.directory, python_programs.snippet("README.md")))
-    program = bare_rig.spawn(sdk.python(), "app.py", PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url)
+    program = bare_rig.spawn(sys.executable, "app.py", PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url)
     program.wait_for(lambda: "children done" in program.output, "the child processes to finish", 60)
     program.signal(signal.SIGTERM)
     assert program.ended() == 0 and bare_rig.agent.json("GET", "/election/scheduler")[0] == 404

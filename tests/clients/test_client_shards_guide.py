@@ -4,6 +4,7 @@ import os
 import re
 import signal
 import socket
+import sys
 
 import psycopg2
 import pytest
@@ -34,7 +35,7 @@ def test_the_example_runs_and_leaves_on_sigterm(bare_rig, language, name):
 
 
 def spawn(rig, source, *arguments, **variables):
-    return rig.spawn("/usr/bin/python3", "-c", source, *arguments, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=rig.agent.url, **variables)
+    return rig.spawn(sys.executable, "-c", source, *arguments, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=rig.agent.url, **variables)
 
 
 def with_options(source, options):
@@ -175,7 +176,7 @@ def test_the_outbox_relay_uses_child_processes_inside_a_transaction(bare_rig, ou
     assert count == 1
     (bare_rig.directory / "children.py").write_text(python_programs.CHILDREN)
     (bare_rig.directory / "relay.py").write_text(source)
-    relay = bare_rig.spawn("/usr/bin/python3", "relay.py", PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url, DATABASE=outbox.url())
+    relay = bare_rig.spawn(sys.executable, "relay.py", PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url, DATABASE=outbox.url())
     relay.wait_for(lambda: len(published(relay)) >= 3, "every message", 90)
     relay.signal(signal.SIGTERM)
     assert relay.ended(60) == 0 and not re.search("Traceback|process forked", relay.output), relay.output

@@ -1,5 +1,6 @@
 """The ways in which a language's runtime can end Shards. Each must leave the group and release every shard."""
 import signal
+import sys
 
 import pytest
 
@@ -83,7 +84,7 @@ public class ShardExit {
 
 
 def python(rig, statement):
-    return rig.spawn("env", "--default-signal=INT", sdk.python(), "-c", PYTHON + statement, PYTHONPATH=sdk.library("python"),
+    return rig.spawn("env", "--default-signal=INT", sys.executable, "-c", PYTHON + statement, PYTHONPATH=sdk.library("python"),
                      ELECTION_ENDPOINTS=rig.agent.url)
 
 

@@ -1,5 +1,4 @@
 """The manual's code for schedules that follow a table, and for a lock in a request."""
-import os
 
 import pytest
 
@@ -41,7 +40,7 @@ def python(bare_rig):
     for name in "tenants.py", "test_tenants.py":
         (bare_rig.directory / name).write_text(python_programs.snippet("docs/guides/jobs.md", name))
     (bare_rig.directory / "reports.py").write_text(REPORTS)
-    return lambda *arguments, **variables: bare_rig.spawn("python3", *arguments, PYTHONPATH=sdk.library("python"), PATH=f"/usr/bin:{os.environ['PATH']}",
+    return lambda *arguments, **variables: bare_rig.spawn("python3", *arguments, PYTHONPATH=sdk.library("python"),
                                                           **variables)
 
 

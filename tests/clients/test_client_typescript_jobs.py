@@ -108,8 +108,6 @@ def test_the_thread_renews_after_an_hour_of_blocking(start, tmp_path):
 
 @pytest.mark.parametrize("source", ["setDefaultCACertificates", *(pytest.param(one, marks=pytest.mark.thorough) for one in ("system", "openssl"))])
 def test_the_thread_has_the_default_cas_of_the_process(bare_rig, start, pki, tmp_path, source):
-    if int(sdk.execute("node", "-p", "parseInt(process.versions.node)", cwd=tmp_path)) < 26:
-        pytest.skip("Node.js 26 or later is not installed")
     (tmp_path / "trust.cjs").write_text("require('node:tls').setDefaultCACertificates([require('node:fs').readFileSync(process.env.SSL_CERT_FILE)])")
     option = "--require=./trust.cjs" if source == "setDefaultCACertificates" else f"--use-{source}-ca"
     program = start(bare_rig.secure_agent(pki), env={"NODE_OPTIONS": option, "SSL_CERT_FILE": pki / "ca.crt"})

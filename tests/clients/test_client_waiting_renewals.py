@@ -1,4 +1,5 @@
 """A renewal's first attempt waits at the agent during a store outage. clients/testdata/waiting.json has the conditions."""
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -58,7 +59,7 @@ def test_a_renewal_survives_an_outage_with_gevent(rig: Any, link: FaultyLink) ->
     # gevent does not patch standard input, whose reads would block every greenlet.
     stdin = "from gevent.fileobject import FileObject; sys.stdin = FileObject(0, 'r')"
     code = f"{prelude}; {stdin}; import adapter"
-    check_survival(rig, link, rig.leader(command=["/usr/bin/python3", "-c", code], term=TERM))
+    check_survival(rig, link, rig.leader(command=[sys.executable, "-c", code], term=TERM))
 
 
 def check_survival(rig: Any, link: FaultyLink, leader: sdk.Adapter) -> None:

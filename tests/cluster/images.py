@@ -15,6 +15,7 @@ import tempfile
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/integration"))
 
+from harness import python_image  # noqa: E402
 from harness.version import VERSION  # noqa: E402
 
 WORKER = '#!/bin/sh\ntrap exit TERM\nwhile :; do echo "worker is running"; sleep 1; done\n'
@@ -62,9 +63,9 @@ def write_images(build: pathlib.Path, output: pathlib.Path, work: pathlib.Path) 
         (jobs / "usr/bin" / name).chmod(0o755)
     write_archive(jobs, output, ["registry.example/jobs:1.0"], "/usr/bin/worker")
 
-    library = pathlib.Path(os.__file__).parent
-    python = assemble("python", "/usr/bin/python3", "/usr/bin/sh", "/usr/bin/curl")  # curl also brings the libraries of the ssl module
-    shutil.copytree(library, python / library.relative_to("/"), ignore=shutil.ignore_patterns("test", "config-*", "lib2to3", "ensurepip"))
+    python = work / "python"
+    python_image.assemble(python, "/usr/bin/sh", "/usr/bin/curl")
+    (python / "bin").symlink_to("usr/bin")
     shutil.copytree(ROOT / "clients/python/src/election_agent", python / "election_agent")
     for name in ("app.py", "journal.py"):
         shutil.copy(ROOT / "tests/cluster" / name, python)

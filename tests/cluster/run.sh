@@ -18,7 +18,7 @@ ROOT=${SELF%/tests/cluster/*}
 # Node N has the address 10.99.0.1N, and its pods are in 10.99.1N.0/24.
 CONTROL_PLANE=10.99.0.1 API=10.99.1.1 SERVICES=10.99.1.0/24 NETWORK=10.99.0.0/16
 UNSHARE=(unshare --net --mount --pid --uts --ipc --cgroup --fork --kill-child --mount-proc --propagation private)
-PATH=/usr/sbin:/usr/bin:/sbin:/bin
+PATH=$ROOT/.deps/venv/bin:/usr/sbin:/usr/bin:/sbin:/bin
 for package in kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm coredns; do
     PATH=$ROOT/.deps/$package/bin:$PATH
 done
@@ -306,7 +306,7 @@ run_cluster() { # BUILD COMMAND...
     mkdir -p images log node{1,2,3}/{cni,log,opt}
     mkdir -m 777 shared
     write_configuration
-    /usr/bin/python3 -B "$ROOT/tests/cluster/images.py" "$build" images
+    python3 -B "$ROOT/tests/cluster/images.py" "$build" images
     create_cgroups
     (
         while read -r _ _ group; do echo $BASHPID >"$group/cgroup.procs"; done <cgroups

@@ -46,7 +46,7 @@ void test_database_start(const char *access)
     if (database.pid == 0) {
         if (dup2(ends[1], STDIN_FILENO) >= 0 && dup2(ends[1], STDOUT_FILENO) >= 0 &&
             chdir(HARNESS_PARENT) == 0) {
-            (void)execl("/usr/bin/python3", "/usr/bin/python3", "-B", "-m", "harness.postgres", access, NULL);
+            (void)execlp("python3", "python3", "-B", "-m", "harness.postgres", access, NULL);
         }
         _exit(127);
     }

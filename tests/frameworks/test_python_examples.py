@@ -58,5 +58,4 @@ def test_the_installation_commands_work_with_an_empty_cache_beside_another_depen
     check = "python -c 'import election_agent, six'; python -m pip check"
     script = [python_programs.command("-m venv"), f"python -m pip install -c '{pypi.REQUIREMENTS}' six", python_programs.command(".whl"), check,
               "python -m pip uninstall -y election-agent-client", python_programs.command("git+file"), check]
-    sdk.execute("bash", "-ec", "\n".join(script), cwd=tmp_path, CHECKOUT=checkout, PIP_CACHE_DIR=tmp_path / "cache",
-                PATH=f"{pypi.newest_python().parent}:{os.environ['PATH']}", **pypi.CERTIFICATES)
+    sdk.execute("bash", "-ec", "\n".join(script), cwd=tmp_path, CHECKOUT=checkout, PIP_CACHE_DIR=tmp_path / "cache", **pypi.CERTIFICATES)

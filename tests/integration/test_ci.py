@@ -26,7 +26,7 @@ CHRT = """#!/bin/sh
 echo "$*" >background
 exit 1
 """
-TOOLCHAIN, README, FRAMEWORKS, REST = "newest_toolchain", "fresh_root", "make test-frameworks", "make test-all TEST_ARGS=--rest"
+README, FRAMEWORKS, REST = "fresh_root", "make test-frameworks", "make test-all TEST_ARGS=--rest"
 SAMPLE = "make test-all TEST_ARGS=--sample"
 
 
@@ -36,7 +36,7 @@ def ci(tmp_path):
     for directory in ".ci", "tools":
         (tmp_path / directory).mkdir()
     shutil.copy(ROOT / ".ci/run", tmp_path / ".ci")
-    for name, text in {**dict.fromkeys(["newest_toolchain.sh", "fresh_root.sh", "deps.sh", "make"], STAND_IN), "chrt": CHRT,
+    for name, text in {**dict.fromkeys(["fresh_root.sh", "deps.sh", "make"], STAND_IN), "chrt": CHRT,
                        "git": "#!/bin/sh\necho false\n"}.items():
         (tmp_path / "tools" / name).write_text(text)
         (tmp_path / "tools" / name).chmod(0o755)
@@ -57,8 +57,7 @@ def table(done):
 @pytest.mark.parametrize("stages, variables, calls, rows, status, counts", [
     ([], {}, [README, SAMPLE], ["readme", "sample"], 0, (20, 0, 2)),
     ([], {"FAILING": SAMPLE}, [README, SAMPLE], ["readme", "sample (failed)"], 2, (20, 2, 2)),
-    (["--full"], {}, [README, FRAMEWORKS, REST, TOOLCHAIN], ["readme", "frameworks", "rest", "toolchain"], 0, (40, 0, 4)),
-    (["--full"], {"BROKEN": TOOLCHAIN, "STATUS": "1"}, [README, FRAMEWORKS, REST, TOOLCHAIN], ["readme", "frameworks", "rest", "toolchain (failed)"], 1, (30, 1, 3)),
+    (["--full"], {}, [README, FRAMEWORKS, REST], ["readme", "frameworks", "rest"], 0, (30, 0, 3)),
     (["frameworks"], {}, [FRAMEWORKS], ["frameworks"], 0, (10, 0, 1)),
     (["rest", "readme"], {}, [REST, README], ["rest", "readme"], 0, (20, 0, 2)),
     (["--full"], {"FAILING": FRAMEWORKS}, [README, FRAMEWORKS], ["readme", "frameworks (failed)"], 2, (20, 2, 2)),
@@ -74,7 +73,7 @@ def test_stages_run_until_one_fails(ci, stages, variables, calls, rows, status, 
     assert done.stdout.endswith("\n{} passed, {} failed, {} skipped\n".format(*counts))
 
 
-@pytest.mark.parametrize("stages, expected", [(["--full"], True), (["readme", "toolchain"], False)])
+@pytest.mark.parametrize("stages, expected", [(["--full"], True), (["readme", "rest"], False)])
 def test_named_stages_do_not_compile_in_the_background(ci, tmp_path, stages, expected):
     assert ci(*stages)[0].returncode == 0
     assert (tmp_path / "background").exists() == expected
@@ -90,4 +89,4 @@ def test_the_table_has_the_passes_of_each_stage(ci):
 @pytest.mark.parametrize("name", ["unknown", "", "readme frameworks", "--help"])
 def test_an_unknown_stage_is_rejected_before_any_runs(ci, name):
     done, called = ci("readme", name)
-    assert (called, done.returncode, done.stdout) == ([], 2, f'unknown stage "{name}"; the stages are: readme sample frameworks rest toolchain\n')
+    assert (called, done.returncode, done.stdout) == ([], 2, f'unknown stage "{name}"; the stages are: readme sample frameworks rest\n')

@@ -1,7 +1,9 @@
 """The manual's recipes that need only the database: staging, removing the tables, alerts without Prometheus, and stopped commands."""
+import os
 import re
 import signal
 import subprocess
+import sys
 
 import pytest
 
@@ -14,8 +16,8 @@ from test_docs import ROOT, blocks, command, prose
 pytestmark = pytest.mark.thorough
 PAGE = "docs/stores/postgresql.md"
 URL = "postgres://app@db/app"
-ENVIRONMENT = {"PATH": f"{BUILD}:/usr/bin:/bin", "PYTHONPATH": str(ROOT / "clients/python/src")}
-APP = """#!/usr/bin/python3 -B
+ENVIRONMENT = {"PATH": f"{BUILD}:{os.path.dirname(sys.executable)}:/usr/bin:/bin", "PYTHONPATH": str(ROOT / "clients/python/src")}
+APP = """#!/usr/bin/env -S python3 -B
 import signal
 from election_agent import Election, Shards
 

@@ -8,7 +8,14 @@ import subprocess
 import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-UTILITIES = "bash cat chmod cmp comm cp dirname echo find flock grep ln mv rm sed sort tail xargs".split()
+UTILITIES = "bash cat chmod cmp comm cp dirname echo find flock grep ln mkdir mv rm sed sort tail xargs".split()
+PYTHON = """case $2 in
+    "") echo Python 3.15.1 ;;
+    venv) mkdir -p "$3/bin" && cp "$0" "$3/bin" ;;
+    pip) echo installed >>pip-calls; [ ! -e offline ] || { echo "No matching distribution"; exit 1; } ;;
+esac"""
+RUNTIMES = {"python3": PYTHON, "node": "echo v26.0.0", "go": "echo go version go1.27.2 linux/amd64", "javac": "echo javac 25.0.3",
+            "mvn": "echo 'Apache Maven 3.10.3 (4234abd)'", "cmake": "echo cmake version 4.4.4"}
 
 
 class Machine:
@@ -16,16 +23,20 @@ class Machine:
 
     def __init__(self, home):
         self.home = home
-        for directory in ("tools", "bin", "usr/sbin", "etc/systemd/system/multi-user.target.wants"):
+        for directory in ("tools", "tests", "bin", "usr/sbin", "etc/systemd/system/multi-user.target.wants"):
             (home / directory).mkdir(parents=True)
-        for script in ("deps.sh", "check_requirements.sh", "apt_install.sh"):
+        for script in ("deps.sh", "check_requirements.sh", "check_runtimes.sh", "compiler.sh", "python_packages.sh", "apt_install.sh"):
             shutil.copy(ROOT / "tools" / script, home / "tools")
+        shutil.copy(ROOT / ".python-version", home)
+        (home / "tests/requirements.txt").write_text("pytest==1\n")
         for copy in home / "tools/deps.sh", home / "tools/check_requirements.sh":  # hides this machine's servers and llhttp
             copy.write_text(re.sub("/usr/(?=sbin|lib|share)", "./usr/", copy.read_text()))
         for name in UTILITIES:
             (home / "bin" / name).symlink_to(shutil.which(name))
-        for name in ("cc", "ninja", "pkg-config", "python3", "protoc", "protoc-gen-c"):
+        for name in ("cc", "ninja", "pkg-config", "protoc", "protoc-gen-c", "npm"):
             self.program(name, "")
+        for name, script in RUNTIMES.items():
+            self.program(name, script)
         self.program("meson", "echo 1.10.0")
         self.program("id", "echo 0")
         self.program("apt-get", 'echo "apt-get $*" >>calls')
@@ -39,9 +50,9 @@ class Machine:
     def lack(self, *packages):
         (self.home / "absent").write_text("".join(f"{package}\n" for package in packages))
 
-    def run(self, script, *arguments):
+    def run(self, script, *arguments, **variables):
         return subprocess.run([self.home / "tools" / script, *arguments], cwd=self.home, capture_output=True, text=True, timeout=120,
-                              env={"PATH": self.home / "bin", "EA_TEST_SYSTEM_ROOT": self.home})
+                              env={"PATH": self.home / "bin", "EA_TEST_SYSTEM_ROOT": self.home, **variables})
 
     def installed(self):
         calls = self.home / "calls"
@@ -66,13 +77,73 @@ def test_without_apt_everything_that_is_missing_or_too_old_is_listed(machine):
 
 
 def test_only_what_the_target_lacks_is_installed(machine):
-    machine.lack("libcmocka-dev", "nginx-light", "clang")
+    machine.lack("libcmocka-dev", "nginx-light", "clang-22")
     machine.program("pkg-config", '[ "$2" != libuv ] || grep -qs libuv1-dev calls')
     machine.program("nginx", "")  # another build of it
     for sets, expected in (["build"], ["libuv1-dev"]), (["build", "test"], ["libuv1-dev", "libcmocka-dev"]):
         (machine.home / "calls").unlink(missing_ok=True)
         result = machine.run("deps.sh", *sets)
         assert (result.returncode, machine.installed()) == (0, expected), result.stderr
+
+
+@pytest.mark.parametrize("programs, variable, expected", [
+    ({"cc": "", "clang-22": ""}, "", "cc"), ({"cc": "exit 1", "gcc-16": "", "clang-22": ""}, "", "gcc-16"), ({"cc": "exit 1", "clang": ""}, "", "clang"),
+    ({"cc": "exit 1", "clang": "exit 1"}, "", "clang-22"), ({"cc": ""}, "ccache gcc", "ccache gcc")])
+def test_the_first_recent_compiler_is_selected(machine, programs, variable, expected):
+    """An old compiler fails to preprocess the check of its version."""
+    for name, script in programs.items():
+        machine.program(name, script)
+    assert machine.run("compiler.sh", CC=variable).stdout == f"{expected}\n"
+
+
+def test_clang_is_installed_if_cc_is_too_old(machine):
+    machine.program("cc", "exit 1")
+    machine.program("apt-get", 'echo "apt-get $*" >>calls; case $* in *clang-22*) ln -s ninja bin/clang-22 ;; esac')
+    result = machine.run("deps.sh", "build")
+    assert (result.returncode, machine.installed()) == (0, ["clang-22"]), result.stderr
+
+
+def test_a_system_without_a_recent_compiler_is_too_old(machine):
+    machine.program("cc", "exit 1")
+    machine.program("apt-cache", '[ "$2" = clang-22 ] || echo "  Candidate: 99"')
+    result = machine.run("deps.sh", "build")
+    assert (result.returncode, machine.installed()) == (1, [])
+    assert result.stderr.splitlines()[1:-2] == ["    GCC 16 or clang 22 is required, but this system offers no package clang-22"]
+
+
+@pytest.mark.parametrize("sets, program, script, finding", [
+    ("build", "python3", "echo Python 3.11.2", None), ("build", "node", None, None), ("build test", "go", None, None), ("build test", "javac", None, None),
+    ("build test", "python3", "echo Python 3.9.2", "Python 3.15 or later, as python3 (found 3.9.2)"),
+    ("build test", "python3", "echo 'pyenv: version 3.15 is not installed' >&2; exit 1", "Python 3.15 or later, as python3 (found none)"),
+    ("build test", "node", "echo v18.19.0", "Node.js 26 or later, as node (found 18.19.0)"),
+    ("build test all", "node", None, "Node.js 26 or later, as node (found none)"),
+    ("build test all", "cmake", "echo cmake version 3.25.1", "CMake 4.4 or later, as cmake (found 3.25.1)"),
+    ("build lint", "go", "echo go version go1.19.8 linux/amd64", "Go 1.27 or later, as go (found 1.19.8)"),
+    ("clients", "javac", "echo javac 17.0.9", "JDK 25 or later, as javac (found 17.0.9)"),
+    ("frameworks", "mvn", "echo Apache Maven 3.9.11", "Maven 3.10 or later, as mvn (found 3.9.11)")])
+def test_a_runtime_that_the_target_lacks_is_reported_before_anything_is_installed(machine, sets, program, script, finding):
+    machine.lack("curl", "git")
+    machine.program(program, script)
+    if script is None:
+        (machine.home / "bin" / program).unlink()
+    result = machine.run("deps.sh", *sets.split())
+    assert (result.returncode, result.stderr.splitlines()[1:-1]) == ((1, [f"    {finding}"]) if finding else (0, []))
+    assert bool(machine.installed()) == (finding is None)
+
+
+def test_python_packages_are_installed_again_only_after_a_failure_or_a_change(machine):
+    def install():
+        result = machine.run("deps.sh", "test")
+        return result.returncode, (machine.home / "pip-calls").read_text().count("\n"), "No matching distribution" in result.stderr
+
+    (machine.home / "offline").touch()
+    assert install() == (1, 1, True)
+    (machine.home / "offline").unlink()
+    assert install() == install() == (0, 2, False)
+    (machine.home / "tests/requirements.txt").write_text("pytest==2\n")
+    assert install() == (0, 3, False)
+    machine.home = machine.home.rename(machine.home.with_name(f"{machine.home.name} moved"))
+    assert install() == (0, 4, False)
 
 
 def test_a_system_that_is_too_old_learns_what_it_lacks_before_anything_is_installed(machine):

@@ -19,7 +19,7 @@ DAILY = "--once-per=1d"
 COPY = "if [ -e first ]; then cat >retry; else cat >first; exit 42; fi"
 FAIL_ONCE = "! mkdir $ELECTION_NAME 2>/dev/null"
 RUN = f'"$ELECTCTL" run job {DAILY} --restart -- sh -c "$COPY"'
-ENLARGE_PIPE = "/usr/bin/python3 -c 'import fcntl; fcntl.fcntl(0, fcntl.F_SETPIPE_SZ, 1 << 17)'; "
+ENLARGE_PIPE = "python3 -c 'import fcntl; fcntl.fcntl(0, fcntl.F_SETPIPE_SZ, 1 << 17)'; "
 LIMIT = 16 << 20
 
 

@@ -10,7 +10,7 @@ import pytest
 from harness.agent import BUILD, SLOW, VARIANT, free_port, wait_for
 from harness.election_fixtures import TTL, directly, node, on_redis, redis_fault, pair, servers, way  # noqa: F401
 from test_redis import allow
-from test_redis_tls import pki  # noqa: F401: a fixture
+from test_redis_tls import pki  # noqa: F401 (a fixture)
 
 
 def test_a_killed_leader_is_replaced_within_its_lease(servers, node, clock):
@@ -222,7 +222,7 @@ def test_a_program_can_be_linked_statically(tmp_path):
                       "    struct election_config c;\n    election_config_init(&c);\n"
                       "    return election_run(&e, &c, 0, 0) == ELECTION_CONFIG && uv_run() ? 0 : 1;\n}\n")
     include = os.path.join(os.path.dirname(__file__), "..", "..", "include")
-    sanitizer = {"asan": ["clang", "-fsanitize=address,undefined"], "tsan": ["clang", "-fsanitize=thread"],
+    sanitizer = {"asan": ["clang-22", "-fsanitize=address,undefined"], "tsan": ["clang-22", "-fsanitize=thread"],
                  "coverage": ["gcc", "--coverage"]}.get(VARIANT, ["cc"])
     program = tmp_path / "program"
     archive = BUILD / "src/client/libelection.a"
@@ -232,12 +232,13 @@ def test_a_program_can_be_linked_statically(tmp_path):
     subprocess.run([program], check=True, timeout=30)
 
 
-def test_the_header_is_clean_in_cplusplus(tmp_path):
-    source = tmp_path / "program.cc"
-    source.write_text("#include <election.h>\nint main()\n{\n    election_config config;\n    election_config_init(&config);\n"
-                      "    return election_is_leader(nullptr) ? 1 : 0;\n}\n")
+@pytest.mark.parametrize("standard", ["c99", "c2x", "c++98", "c++11"])
+def test_the_header_is_clean_in_each_standard(standard):
+    source = ("#include <election.h>\nint main(void)\n{\n    struct election_config config;\n    election_config_init(&config);\n"
+              "    return election_is_leader(NULL) ? 1 : 0;\n}\n")
     include = os.path.join(os.path.dirname(__file__), "..", "..", "include")
-    subprocess.run(["g++", "-std=c++11", "-Wall", "-Wextra", "-Wpedantic", "-Werror", "-fsyntax-only", "-I", include, source], check=True)
+    subprocess.run(["g++", "-x", "c++" if "+" in standard else "c", f"-std={standard}", "-Wall", "-Wextra", "-Wpedantic", "-Werror", "-fsyntax-only",
+                    "-I", include, "-"], input=source, text=True, check=True, timeout=120)
 
 
 def test_closed_standard_streams_do_not_matter(redis):

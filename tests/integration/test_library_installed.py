@@ -92,7 +92,7 @@ def test_the_installed_documents_link_only_to_what_is_installed(tree):
 @pytest.mark.skipif(not shutil.which("cmake"), reason="CMake is not installed")
 def test_cmake_finds_the_library_as_the_document_says(tree, tmp_path):
     lines = re.search(r"```cmake\n(.*?)```", (ROOT / "docs/clients/c.md").read_text(), re.S)[1]
-    (tmp_path / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 3.7)\nproject(user C)\nadd_executable(minimal minimal.c)\n" + lines)
+    (tmp_path / "CMakeLists.txt").write_text("cmake_minimum_required(VERSION 4.4)\nproject(user C)\nadd_executable(minimal minimal.c)\n" + lines)
     shutil.copy(ROOT / "examples/c/minimal.c", tmp_path)
     # The tree is staged: it is not where its files say.
     (config,) = tree.directory.rglob("electionConfig.cmake")
@@ -108,7 +108,7 @@ def test_cmake_finds_the_library_as_the_document_says(tree, tmp_path):
 @pytest.mark.parametrize("wanted, found", [("0.1", True), ("0.1.0", True), (f"{VERSION} EXACT", True), ("99", False)])
 def test_cmake_accepts_a_request_for_this_or_an_earlier_version(tree, tmp_path, wanted, found):
     (config,) = tree.directory.rglob("electionConfig.cmake")
-    (tmp_path / "CMakeLists.txt").write_text(f"cmake_minimum_required(VERSION 3.7)\nproject(user NONE)\nfind_package(election {wanted} REQUIRED)\n")
+    (tmp_path / "CMakeLists.txt").write_text(f"cmake_minimum_required(VERSION 4.4)\nproject(user NONE)\nfind_package(election {wanted} REQUIRED)\n")
     result = subprocess.run(["cmake", "-B", tmp_path / "build", f"-Delection_DIR={config.parent}", tmp_path], capture_output=True, text=True)
     assert (result.returncode == 0) == found, result.stderr
 
@@ -192,7 +192,7 @@ def test_the_document_says_how_to_link(tree):
         assert f"\n{command}\n" in document
 
 
-@pytest.mark.parametrize("compiler", ["g++", "clang++"])
+@pytest.mark.parametrize("compiler", ["g++", "clang++-22"])
 def test_the_cplusplus_example_runs(tree, redis, leads, tmp_path, compiler):
     program = tree.build([compiler, "-std=c++2b", "-Wpedantic", "-Wconversion"], ROOT / "examples/c++/leader.cpp", tmp_path / "program",
                          *tree.flags("--cflags", "--libs"))

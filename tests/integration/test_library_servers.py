@@ -5,7 +5,7 @@ from harness.agent import SLOW, wait_for
 from harness.election import overlap
 from harness.election_fixtures import TTL, directly, node, on_redis, redis_fault, servers, way  # noqa: F401
 from test_redis import make_cluster
-from test_redis_tls import pki, secure  # noqa: F401: fixtures
+from test_redis_tls import pki, secure  # noqa: F401 (fixtures)
 
 
 def trusting(pki, **more):

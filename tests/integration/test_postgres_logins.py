@@ -149,7 +149,7 @@ def test_the_limit_covers_all_elections_of_a_process(primary, clock, tmp_path): 
         return primary.sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") == "12"
 
     library, include = BUILD / "src/client", os.path.dirname(__file__) + "/../../include"
-    compiler = ["clang", "-fsanitize=address,undefined"] if VARIANT == "asan" else ["cc"]
+    compiler = ["clang-22", "-fsanitize=address,undefined"] if VARIANT == "asan" else ["cc"]
     subprocess.run([*compiler, "-xc", "-", "-o", tmp_path / "many", f"-I{include}", f"-L{library}", f"-Wl,-rpath,{library}", "-lelection"],
                    input=MANY_ELECTIONS, text=True, check=True, timeout=120)
     process = Program().run(tmp_path / "many", primary.url(), stdin=subprocess.PIPE, env={**os.environ, **environment()})

@@ -91,7 +91,6 @@ def test_grpc_js(proxy):
     assert seen["won"]["elected"] and seen["many"] == 200 and seen["watch"]["first"] == 1 and seen["services"]
 
 
-@js.needs_node
 @pytest.mark.thorough
 @pytest.mark.sanitized
 def test_fetch(proxy):

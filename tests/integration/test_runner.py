@@ -212,17 +212,15 @@ def test_a_skip_at_import_fails_in_ci(tmp_path):
     assert run_suite(tmp_path, source, CI="true") == "1 passed, 1 failed, 0 skipped"
 
 
-def test_a_test_whose_program_or_module_is_not_installed_is_skipped(tmp_path):
-    (tmp_path / "tests").mkdir()
-    (tmp_path / "tests/test_other.py").write_text("raise ModuleNotFoundError(\"No module named 'yaml'\")\n")
+def test_a_test_whose_program_is_not_installed_is_skipped(tmp_path):
     source = """
 import subprocess
 def test_server(): subprocess.run(["nginx"], env={"PATH": "/nonexistent"})
 def test_misspelled_program(): subprocess.run(["ngnix"])
-def test_misspelled_module(): import yaml.lodaer
+def test_missing_module(): import no_such_module
 def test_missing_file(tmp_path): (tmp_path / "postgres").read_text()
 """
-    assert run_suite(tmp_path, source) == "0 passed, 3 failed, 2 skipped"
+    assert run_suite(tmp_path, source) == "0 passed, 3 failed, 1 skipped"
 
 
 @pytest.mark.parametrize("result, output, summary", [
@@ -250,7 +248,7 @@ def test_a_signal_that_the_runner_ignores_still_reaches_its_steps(name):
     ("count_go", "--- PASS: TestA (0s)\n--- SKIP: TestB (0s)", 0, "1 passed, 1 failed, 0 skipped"),
     ("count_go", "--- PASS: TestA (0s)\npanic: boom", 1, "1 passed, 1 failed, 0 skipped"),
     ("count_go", "[no test files]", 0, "0 passed, 1 failed, 0 skipped"),
-    ("count_node", "# pass 3\n# fail 1\n# cancelled 1", 1, "3 passed, 2 failed, 0 skipped"),
+    ("count_node", "ℹ pass 3\nℹ fail 1\nℹ cancelled 1", 1, "3 passed, 2 failed, 0 skipped"),
     ("count_node", "ℹ pass 3\nℹ skipped 1", 0, "3 passed, 1 failed, 0 skipped"),
 ])
 def test_skips_crashes_and_empty_suites_of_libraries_fail_in_ci(monkeypatch, counter, output, status, summary):

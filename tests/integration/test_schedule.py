@@ -10,6 +10,7 @@ import subprocess
 import time
 
 import pytest
+from croniter import croniter
 
 from harness.agent import free_port
 from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl, advance_until_exit
@@ -222,7 +223,6 @@ def random_field(rng, low, high, names=()):
 @pytest.mark.thorough
 def test_scheduled_times_match_croniter():
     """Leaves out what croniter defines differently from cron(8): clock changes, and day fields that cover every day."""
-    croniter = pytest.importorskip("croniter").croniter
     rng = random.Random(SEED)
     queries = []
     while len(queries) < 300:

@@ -1,6 +1,7 @@
 """Follows docs/tutorial.md. Only the database's URL and the ports are replaced."""
 import importlib.util
 import pathlib
+import sys
 from collections.abc import Callable
 
 import pytest
@@ -46,7 +47,7 @@ def pip_environment(directory: pathlib.Path) -> dict[str, str]:
     backend = directory / "backend"
     backend.mkdir()
     (backend / "flit_core").symlink_to(pathlib.Path(importlib.util.find_spec("flit_core").origin).parent)
-    return sdk.environment(PATH=f"{pathlib.Path(sdk.python()).parent}:/usr/bin:/bin", PYTHONPATH=backend, PIP_NO_INDEX=1, PIP_NO_BUILD_ISOLATION=0)
+    return sdk.environment(PATH=f"{pathlib.Path(sys.executable).parent}:/usr/bin:/bin", PYTHONPATH=backend, PIP_NO_INDEX=1, PIP_NO_BUILD_ISOLATION=0)
 
 
 def test_every_section_with_commands_has_a_test() -> None:

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs the test API server as a program: prints one line of JSON (url, port) when it serves, and ends with its standard input or by signal.
 
     tests/kube/apiserver.py [--port N] [--tls-cert F --tls-key F [--client-ca F]] [--token TOKEN=USER]... [--kubeconfig FILE] [--load FILE]

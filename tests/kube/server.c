@@ -17,7 +17,7 @@ static void give_up(const char *what)
 
 void kube_server_start(struct kube_server *server, const char *kubeconfig, const char *const *more)
 {
-    const char *argv[ARGS_MAX] = {"/usr/bin/python3", "-B", API_SERVER, "--kubeconfig", kubeconfig};
+    const char *argv[ARGS_MAX] = {"python3", "-B", API_SERVER, "--kubeconfig", kubeconfig};
     int input[2];
     int output[2];
     char said[256];
@@ -34,7 +34,7 @@ void kube_server_start(struct kube_server *server, const char *kubeconfig, const
     if (server->pid == 0) {
         (void)dup2(input[0], STDIN_FILENO);
         (void)dup2(output[1], STDOUT_FILENO);
-        (void)execv(argv[0], (char *const *)(const void *)argv);
+        (void)execvp(argv[0], (char *const *)(const void *)argv);
         _exit(127);
     }
     (void)close(input[0]);

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Programs with client-go's leader election, an elector and candidates of an agent share Leases, and every leader falls silent or lets go in
 its turn. Nobody may lead while another one does.
 

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from elector import BUILD, SLOW, wait_for
-from harness import js, sdk
+from harness import sdk
 from harness.program import Program
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -32,7 +32,7 @@ class Application(Program):
         self.wait_for(lambda: self.log[:len(words)] == list(words), words)
 
 
-@pytest.fixture(params=[[sys.executable, str(EXAMPLES / "leader.py")], pytest.param(["node", str(EXAMPLES / "leader.mjs")], marks=js.needs_node)],
+@pytest.fixture(params=[[sys.executable, str(EXAMPLES / "leader.py")], ["node", str(EXAMPLES / "leader.mjs")]],
                 ids=["python", "javascript"])
 def applications(request):
     made = []

@@ -5,6 +5,7 @@ Only the store's address and the paths are replaced.
 import json
 import re
 import shlex
+import sys
 
 import pytest
 import yaml
@@ -72,7 +73,7 @@ def package():
 
 
 def activated(addresses, command):
-    return shlex.join(["/usr/bin/python3", "-c", ACTIVATE, " ".join(addresses)]) + " env " + command
+    return shlex.join([sys.executable, "-c", ACTIVATE, " ".join(addresses)]) + " env " + command
 
 
 def socket_unit():
@@ -150,7 +151,7 @@ def test_a_host_without_ipv6_is_served_on_ipv4(hosts, start):
 
 
 def occupy_ipv6_ports(start, ports):
-    holder = start(shlex.join(["/usr/bin/python3", "-uc", "import signal, socket\n"
+    holder = start(shlex.join([sys.executable, "-uc", "import signal, socket\n"
                                f"held = [socket.create_server(('::1', port), family=socket.AF_INET6) for port in {ports}]\n"
                                "print('ready'); signal.pause()"]))
     holder.wait_for(lambda: "ready" in holder.log, "the ports to be in use")

@@ -1,15 +1,12 @@
-"""examples/exec/Dockerfile, built and run by a container engine. No registry is used, so this machine's files stand in for the base image."""
+"""examples/exec/Dockerfile, built and run by a container engine."""
 import os
-import pathlib
 import re
 import shutil
-import subprocess
-import sys
-import sysconfig
 
 import pytest
 
 from archives import ROOT, bundle_file
+from harness import python_image
 from harness.engine import Engine
 from harness.program import wait_for
 from harness.redis import Server
@@ -21,13 +18,9 @@ EXAMPLE = ROOT / "examples/exec"
 
 def make_application(root):
     """Creates the result of the stage `app`: Python, the client and app.py. Its /opt is a symbolic link, as in ostree images."""
-    library = pathlib.Path(sysconfig.get_path("stdlib"))
-    modules = [*library.glob("lib-dynload/_ssl.*"), *library.glob("lib-dynload/_hashlib.*")]
-    subprocess.run([ROOT / "deploy/image-root.sh", root, sys.executable, *modules], check=True)
-    (root / "usr/bin" / pathlib.Path(sys.executable).name).rename(root / "usr/bin/python")
+    python_image.assemble(root)
     (root / "var/opt").mkdir()
     (root / "opt").symlink_to("var/opt")
-    shutil.copytree(library, root / "usr/lib" / library.name, ignore=shutil.ignore_patterns("config-*", "test", "site-packages", "__pycache__", "distutils", "ensurepip", "lib2to3"))
     shutil.copytree(ROOT / "clients/python/src", root / "app")
     shutil.copy(EXAMPLE / "app.py", root / "app")
 

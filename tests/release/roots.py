@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 
@@ -19,7 +20,7 @@ from harness.program import Program
 pytestmark = [pytest.mark.thorough, pytest.mark.skipif(os.geteuid() != 0, reason="only root can create a Debian root")]
 TOOL = ROOT / "tools/debian_root.sh"
 OPENSSL = {"bookworm": "libssl3", "trixie": "libssl3t64"}
-PATH = "/opt/archive/bin:/usr/bin:/bin:/usr/sbin:/sbin"
+PATH = "/opt/archive/bin:/usr/bin:/bin:/usr/sbin:/sbin:/opt/python/bin"
 
 
 class Root:
@@ -70,7 +71,8 @@ def equipped(bare):
         proxies = {name: value for name, value in os.environ.items() if name in ("http_proxy", "https_proxy", "no_proxy")}
         apt = [*root.launch("apt-get", {"DEBIAN_FRONTEND": "noninteractive", **proxies}, user="0:0"), "-qq", "-o", "Acquire::Retries=3"]
         run(*apt, "update")
-        run(*apt, "install", "-y", "--no-install-recommends", "curl", "libpq5", "python3")
+        run(*apt, "install", "-y", "--no-install-recommends", "curl", "libpq5")
+        run("cp", "-a", os.path.realpath(sys.base_prefix), root.directory / "opt/python")  # Debian's is too old for the library
         assert not root.has("bin/cc") and not root.has("bin/gcc")
         yield root
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Upgrades two deployments from the previous release, and applies routine events to them. README.md describes the test."""
 import argparse
 import concurrent.futures

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """soak_checks.py DIRECTORY...: checks the records of deployments, and prints their events. It calls no agent and no store."""
 import collections
 import itertools

@@ -43,7 +43,7 @@ if (resolve) {
 
 const watches = []
 const [now, uptime] = [performance.now.bind(performance), os.uptime]
-Object.defineProperty(performance, 'now', { value: () => now() + offsets[0] }) // read-only in Node.js 18
+performance.now = () => now() + offsets[0]
 os.uptime = () => uptime() + offsets[1] / 1000
 
 const emit = (event, fields) => console.log(JSON.stringify({ event, ...fields }))

@@ -6,7 +6,7 @@ import { between, sleep, startStopwatch } from './node_modules/election-agent-cl
 /** A stopwatch reports the larger of two elapsed times. An infinite start hides that clock, and 0 reveals the other's reading. */
 function startedAt(monotonic, boot) {
   const { uptime } = os
-  Object.defineProperty(performance, 'now', { value: () => monotonic, configurable: true }) // read-only in Node.js 18
+  performance.now = () => monotonic
   os.uptime = () => boot
   const stopwatch = startStopwatch()
   delete performance.now

@@ -1,4 +1,4 @@
-"""The status page in Chromium. Selenium is imported on first use, because only `make test-all` installs it."""
+"""The status page in Chromium. Selenium is imported on first use, because that takes time and only thorough tests need it."""
 import os
 import re
 import shutil
@@ -16,7 +16,8 @@ EXPECTED_ERROR = re.compile(r"/election/\S+ - .* status of 400 |/checkpoint - .*
 
 @pytest.fixture(scope="module")
 def chromium(tmp_path_factory):
-    webdriver = pytest.importorskip("selenium.webdriver", reason="Selenium is not installed; run tools/deps.sh")
+    from selenium import webdriver
+
     options = webdriver.ChromeOptions()
     options.binary_location = shutil.which("chromium")
     for flag in (*QUIET, f"--user-data-dir={tmp_path_factory.mktemp('browser')}", *(["--no-sandbox"] if os.geteuid() == 0 else [])):

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """A client process as stupid as real ones: a few candidates that campaign, extend, resign and hand over at random, and write down what
 they saw, until the file STOP is there. Run as
 `client.py --out FILE --until STOP --grpc PORT --http PORT --seed N --elections N --candidates N --term MS`.

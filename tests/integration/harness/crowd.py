@@ -4,7 +4,6 @@ import subprocess
 import sys
 import time
 
-import pytest
 
 from harness import history
 
@@ -16,7 +15,6 @@ class Crowd:
     happened is waited for."""
 
     def __init__(self, agent, directory, processes, **options):
-        pytest.importorskip("grpc")
         agents = agent if isinstance(agent, list) else [agent]
         self.stop = directory / "stop"
         self.running, self.files = [], []

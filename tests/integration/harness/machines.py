@@ -57,7 +57,7 @@ getent passwd election-agent >/dev/null || echo 'election-agent:x:65531:65531::/
 getent group election-agent >/dev/null || echo 'election-agent:x:65531:' >>/etc/group
 """
 
-SYSTEMCTL = """#!/usr/bin/python3
+SYSTEMCTL = """#!/usr/bin/env python3
 import socket, sys
 with socket.socket(socket.AF_UNIX) as manager:
     manager.connect("{home}/systemd")
@@ -126,7 +126,7 @@ class Machine(Space):
         self.play("ssh", f"#!/bin/bash\ncase $1 in\n{enter}esac\nexit 255\n")
         homes = "".join(f'root@{address}:/etc/*) exec cp "${{@:1:$#-1}}" "{machine.home}${{to#*:}}" ;;\n' for address, machine in self.others.items())
         self.play("scp", f"#!/bin/bash\nto=${{@: -1}}\ncase $to in\n{homes}esac\nexit 1\n")
-        self.manager = subprocess.Popen(self.command("/usr/bin/python3", str(HERE / "systemd.py"), f"{self.home}/systemd", str(units)), env=self.environment(),
+        self.manager = subprocess.Popen(self.command(sys.executable, str(HERE / "systemd.py"), f"{self.home}/systemd", str(units)), env=self.environment(),
                                         stdout=self.log, stderr=self.log)
         wait_for((self.home / "systemd").exists, "systemd")
         reader = 'while read -r file <&3; do . "$file" </dev/null; echo done >&4; done'

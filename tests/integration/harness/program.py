@@ -1,5 +1,6 @@
 """A program that a test starts: its words are kept, it is ended by its pid, and must end well."""
 import contextlib
+import ctypes
 import os
 import pathlib
 import re
@@ -143,13 +144,16 @@ def stopwatch():
     return lambda: (time.monotonic() - start) * 1000
 
 
+LIBC = ctypes.CDLL(None)
+PIDFD_OPEN = 434  # conda-forge builds its Python without os.pidfd_open()
+
+
 def exits(process, seconds):
     """Whether the process exits in time. Popen.wait() with a timeout would poll, and return up to 50 ms late."""
     if process.poll() is not None:
         return True
-    try:
-        handle = os.pidfd_open(process.pid)
-    except OSError:  # another thread has reaped it, or the kernel is older than 5.3
+    handle = LIBC.syscall(PIDFD_OPEN, process.pid, 0)
+    if handle < 0:  # another thread has reaped it, or the kernel is older than 5.3
         with contextlib.suppress(subprocess.TimeoutExpired):
             process.wait(seconds)
         return process.returncode is not None

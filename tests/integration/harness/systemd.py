@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """So much of systemd as the commands of docs/operations/high-availability.md need, for a machine that is a few namespaces (machines.py): services with their user,
 environment and words of readiness, and sockets that outlive them. It reads the units that systemd would.
 
