@@ -1,7 +1,5 @@
 """The thread that enforces the deadlines of all leases."""
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

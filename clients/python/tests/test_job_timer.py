@@ -1,7 +1,5 @@
 """Passes of the timer that starts the checks of jobs, with an injected clock."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass, field
 

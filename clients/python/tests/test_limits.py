@@ -1,7 +1,5 @@
 """The limits on a blocked event loop and on a line of an event stream."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Elections, shards and jobs on local://, whose state lasts as long as the process."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

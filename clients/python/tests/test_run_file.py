@@ -1,7 +1,5 @@
 """tests/clients/test_client_job_run_files.py has the cases that apply to every library."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

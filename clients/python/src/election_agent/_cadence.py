@@ -1,7 +1,5 @@
 """Lets the leases of a process renew together (clients/DESIGN.md, "Renewal groups")."""
 
-from __future__ import annotations
-
 import os
 import random
 import threading

@@ -1,7 +1,5 @@
 """Recognizes that an operator has ended a run's lease with a drain (clients/DESIGN.md, "Jobs")."""
 
-from __future__ import annotations
-
 import enum
 
 from ._client import Reply

@@ -1,7 +1,5 @@
 """Counts consecutive failures of supervised work, and decides when a process yields to others."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Warnings about servers that fork, because threads continue in the parent only."""
 
-from __future__ import annotations
-
 import logging
 import os
 import sys

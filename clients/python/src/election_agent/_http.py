@@ -4,8 +4,6 @@ An operation is a generator that yields the socket it is waiting for. One thread
 overlap several requests, bound their total time, and check a lease deadline in between.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import select
@@ -16,15 +14,13 @@ import threading
 from collections.abc import Callable, Generator, Iterable
 from contextlib import closing, suppress
 from http.client import HTTPException, HTTPResponse, IncompleteRead
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 
 from ._timing import TICK, Flag, Stopwatch
 
-T = TypeVar("T")
-
-Address = tuple[int, tuple[Any, ...]]  # the family and the socket address
-Wait = tuple[socket.socket | None, int]  # without a socket, the operation is polled
-Operation = Generator[Wait, None, T]  # may be resumed before its socket is ready
+type Address = tuple[int, tuple[Any, ...]]  # the family and the socket address
+type Wait = tuple[socket.socket | None, int]  # without a socket, the operation is polled
+type Operation[T] = Generator[Wait, None, T]  # may be resumed before its socket is ready
 
 _MAX_RESPONSE_BYTES = 64 * 1024
 _POLL_INTERVAL = 0.01
@@ -141,7 +137,7 @@ def round_trip(sock: socket.socket, request: bytes) -> Operation[Response]:
 
 def lines(
     request: Callable[[Callable[[bytes], object]], Operation[None]], silence: float, cancel: Flag
-) -> Generator[bytes, None, None]:
+) -> Generator[bytes]:
     """Yield the lines of a streamed response. `request` passes the bytes to its argument."""
     received = bytearray()
     with closing(request(received.extend)) as operation:

@@ -3,19 +3,15 @@
 Times are Unix times in milliseconds, and 0 if they are unknown.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 from ._errors import ElectionError
 from ._schedule import EPOCH
-
-T = TypeVar("T")
 
 RUNNER = "service"
 HOST_BYTES = 64
@@ -75,7 +71,7 @@ def parse_record(text: str) -> Record:
     """Ignores unknown members, as electctl does. Errors do not quote the text of a checkpoint."""
     try:
         root = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         root = None
     if not isinstance(root, dict):
         raise RecordError("the checkpoint is not a job record: it is not a JSON object")
@@ -225,7 +221,7 @@ def _parse_attempt(job: dict[str, Any], name: str) -> Attempt | None:
     )
 
 
-def _member(members: dict[str, Any], name: str, kind: type[T]) -> T:
+def _member[T](members: dict[str, Any], name: str, kind: type[T]) -> T:
     """A missing member is empty or 0."""
     value = members.get(name, kind())
     if type(value) is not kind:

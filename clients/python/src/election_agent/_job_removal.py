@@ -1,7 +1,5 @@
 """Retires the record of a removed job."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Limits the concurrent runs of a process."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

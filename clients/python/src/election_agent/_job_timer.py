@@ -1,7 +1,5 @@
 """Starts the check of each job when it is due."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import logging

@@ -1,7 +1,5 @@
 """Requests a run by the rules of `electctl jobs run`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

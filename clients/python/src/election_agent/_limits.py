@@ -3,8 +3,6 @@
 An error would break programs that only ever run on local://.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 

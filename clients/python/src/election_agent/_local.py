@@ -5,8 +5,6 @@ candidate can take a lease that is not renewed for a term, because a closed even
 Ctrl-C can keep the holder from resigning. Time alone does not end it, because tests move the clock.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import threading
@@ -17,7 +15,7 @@ from ._config import Config
 from ._errors import ConfigError, NotLeaderError, UnavailableError
 from ._timing import Flag, Stopwatch
 
-Fields = dict[str, Any]
+type Fields = dict[str, Any]
 
 _MAX_TEXT_BYTES = 1024
 _POLL_INTERVAL = 0.05

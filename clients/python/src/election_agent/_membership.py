@@ -1,7 +1,5 @@
 """The requests of one member of a shard group: join, wait for an assignment, leave."""
 
-from __future__ import annotations
-
 import logging
 import math
 import time

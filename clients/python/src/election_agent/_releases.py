@@ -1,7 +1,5 @@
 """Ends leases and campaigns that their caller cannot wait for."""
 
-from __future__ import annotations
-
 import logging
 import os
 import random

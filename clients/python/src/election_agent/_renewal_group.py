@@ -1,7 +1,5 @@
 """Finds out whether a shared agent and its proxies bear the bursts of a renewal group."""
 
-from __future__ import annotations
-
 import math
 
 _BURST = 0.25  # renewals that are sent within this time belong to one burst

@@ -1,7 +1,5 @@
 """Lets a private agent keep a job's lease while this process is too busy to renew it."""
 
-from __future__ import annotations
-
 import logging
 import math
 import os
@@ -57,7 +55,7 @@ class RunFile:
         elapsed = self._created.elapsed()  # first, so that a pause cannot make the deadline stale
         try:
             data = os.pread(self._file.fileno(), _HEADER_BYTES + len(self._content), 0)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return 0.0
         if data[_HEADER_BYTES:] != self._content:  # closed meanwhile, and the descriptor reused
             return 0.0

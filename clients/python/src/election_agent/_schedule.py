@@ -3,8 +3,6 @@
 Times are Unix times in seconds. A local time is a Unix time plus the zone's UTC offset.
 """
 
-from __future__ import annotations
-
 import bisect
 import re
 from dataclasses import dataclass
@@ -144,7 +142,9 @@ class _Cron:
             hint = _EXTRA_FIELDS_HINT if len(words) in (6, 7) else ""
             raise ConfigError(f"expected 5 fields ({fields}), got {len(words)}{hint}")
         words = ["*" if word == "?" else word for word in words]
-        minutes, hours, self._days, self._months, weekdays = map(_Field.parse, _FIELDS, words)
+        minutes, hours, self._days, self._months, weekdays = map(
+            _Field.parse, _FIELDS, words, strict=True
+        )
         self._weekdays = {day % _SUNDAY for day in weekdays}
         self._seconds = sorted(hour * 3600 + minute * 60 for hour in hours for minute in minutes)
         self.fixed: bool = not words[0].startswith("*") and not words[1].startswith("*")
@@ -299,6 +299,6 @@ def _load_zone(name: str) -> tzinfo:
         return UTC
     try:
         return ZoneInfo(name)
-    except (KeyError, ValueError, OSError):
+    except KeyError, ValueError, OSError:
         advice = "use a name such as Europe/Berlin, and install tzdata if the system lacks it"
         raise ConfigError(f'unknown time zone "{name}"; {advice}') from None

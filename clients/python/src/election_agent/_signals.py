@@ -4,8 +4,6 @@ A process pool sends SIGTERM to its workers and then joins them. It would wait f
 that had inherited such a handler, while the lease is still renewed.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """The calls of try_run(). Each is a candidate of its own, which campaigns once."""
 
-from __future__ import annotations
-
 import logging
 import os
 import threading

@@ -1,7 +1,5 @@
 """Cancels work that outlasts its limit, and ends the process if the work does not stop."""
 
-from __future__ import annotations
-
 import logging
 import os
 import sys

@@ -1,7 +1,5 @@
 """The order of a lease's checkpoint writes (clients/DESIGN.md)."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import math
@@ -26,8 +24,8 @@ class Write(NamedTuple):
     sequence: int
 
 
-Seconds = Callable[[], float]
-Send = Callable[[Write, Seconds], Coroutine[Any, Any, None]]
+type Seconds = Callable[[], float]
+type Send = Callable[[Write, Seconds], Coroutine[Any, Any, None]]
 
 
 def sequence_after(last: int, now_micros: int) -> int:
