@@ -2,7 +2,7 @@ package election
 
 import (
 	"crypto/tls"
-	"math/rand"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"

@@ -3,7 +3,7 @@ package election
 import (
 	"crypto/tls"
 	"maps"
-	"math/rand"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"sync"
@@ -27,7 +27,7 @@ type cadenceRig struct {
 func newCadenceRig(t *testing.T) *cadenceRig {
 	r := &cadenceRig{t: t}
 	r.clock = func() (time.Duration, time.Duration) { return r.now, r.now }
-	r.random = rand.New(rand.NewSource(1)).Float64
+	r.random = rand.New(rand.NewPCG(1, 0)).Float64
 	t.Cleanup(func() {
 		if len(r.sets) > 0 {
 			t.Errorf("%d sets of groups remain", len(r.sets))

@@ -38,7 +38,7 @@ func errorArgs(err error) (args []any) {
 			args = []any{"error", fmt.Sprint(err), "stack", string(debug.Stack())}
 		}
 	}()
-	if p := (*panicError)(nil); errors.As(err, &p) {
+	if p, ok := errors.AsType[*panicError](err); ok {
 		return []any{"error", err, "stack", string(p.stack)}
 	}
 	return []any{"error", err}

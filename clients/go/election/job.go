@@ -3,7 +3,7 @@ package election
 import (
 	"context"
 	"errors"
-	"math/rand"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -77,7 +77,7 @@ func (j *job) check(ctx context.Context, removal *removal) (checkedAt, nextCheck
 	} else if until == 0 {
 		until = checkedAt + j.plan.pause(checkedAt)
 	}
-	return checkedAt, until + millis(rand.Intn(maxCheckJitter+1))
+	return checkedAt, until + millis(rand.IntN(maxCheckJitter+1))
 }
 
 // tryCheck, campaignAndAct and act return the time of the next check, or 0 for a pause.

@@ -3,7 +3,7 @@ package election
 import (
 	"encoding/json"
 	"fmt"
-	"math/rand"
+	"math/rand/v2"
 	"os"
 	"reflect"
 	"regexp"
@@ -161,16 +161,16 @@ func (table decisionTable) check(t *testing.T, c decisionCase) {
 }
 
 func TestADamagedRecordIsAnErrorOrGivesADecision(t *testing.T) {
-	seed, _ := strconv.ParseInt(os.Getenv("EA_TEST_SEED"), 10, 64)
-	random := rand.New(rand.NewSource(seed))
+	seed, _ := strconv.ParseUint(os.Getenv("EA_TEST_SEED"), 10, 64)
+	random := rand.New(rand.NewPCG(seed, 0))
 	text := string(loadDecisions().Records["succeeded on 1"])
 	now := millis(time.Date(2025, 3, 2, 2, 0, 0, 0, time.UTC).UnixMilli())
 	daily := must(parseSchedule("0 2 * * *", "", 0))
 	damage := append(strings.Split(`09-"{}[],:.eZ\`, ""), "", "null", "1e99")
 	var rejected, ran bool
 	for range 300 {
-		at := random.Intn(len(text))
-		damaged, err := parseRecord(text[:at] + damage[random.Intn(len(damage))] + text[min(at+random.Intn(4), len(text)):])
+		at := random.IntN(len(text))
+		damaged, err := parseRecord(text[:at] + damage[random.IntN(len(damage))] + text[min(at+random.IntN(4), len(text)):])
 		if err != nil {
 			rejected = true
 		} else if newPlan(jobRules{schedule: daily, attempts: 7}, "a", now-1).decide(damaged, now).action == actionRun {

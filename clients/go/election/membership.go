@@ -48,9 +48,7 @@ func (m *membership) sessionFor(election string) *session {
 // follow passes each assignment to apply until ctx is done. It calls suspend while another shard
 // count is in force.
 func (m *membership) follow(ctx context.Context, retryRejections bool, apply func([]int), suspend func()) error {
-	if err := m.rename(); err != nil {
-		return err
-	}
+	m.rename()
 	m.cadence = renewalGroups.newCadence(m.client)
 	defer m.cadence.close()
 	var rejection error

@@ -150,7 +150,10 @@ func (s *Shards) begin(ctx context.Context) (context.Context, *member, error) {
 	opts := &s.group.opts
 	s.running = &member{
 		membership: &membership{
-			session:    session{opts: opts, client: s.client, health: &s.health, failures: failureLog{opts: opts}},
+			opts:       opts,
+			client:     s.client,
+			health:     &s.health,
+			failures:   failureLog{opts: opts},
 			group:      &s.group,
 			mismatches: failureLog{opts: opts},
 		},

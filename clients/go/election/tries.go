@@ -70,9 +70,7 @@ type try struct {
 // campaignEverywhere tries each endpoint once, and returns neither a lease nor an error for a conflict.
 // The name stays, so that an agent can recover a lease whose response was lost.
 func (t *try) campaignEverywhere(ctx context.Context) (*Lease, error) {
-	if err := t.rename(); err != nil {
-		return nil, err
-	}
+	t.rename()
 	t.beginCampaign()
 	var failure error
 	for failures := 0; failures < t.client.roundLength() && ctx.Err() == nil; failures++ {
