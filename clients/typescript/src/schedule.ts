@@ -279,6 +279,7 @@ function expandMacro(words: string[]): string[] {
   throw new ConfigError(`expected 5 fields, ${[...MACROS.keys()].join(', ')} or @every`)
 }
 
+/** Uses Intl, because some builds of Node.js 26 omit Temporal. */
 function loadZone(text: string): Zone {
   const timeZone = text.replace(/^(["'])(.*)\1$/, '$2')
   if (UTC_NAMES.includes(timeZone)) return () => 0 // needs no zone data

@@ -125,9 +125,7 @@ test('the signal ends a trigger that waits for a run', async ({ options, own }) 
 
 test('the timer limits its checks, and visits only the jobs that have changed', async ({ t }) => {
   let clock = 0
-  // The method is read-only in Node.js 18.
-  Object.defineProperty(performance, 'now', { value: () => clock, configurable: true })
-  t.after(() => delete performance.now)
+  t.mock.method(performance, 'now', () => clock)
   const [closed, ends, visited] = [new AbortController(), new Map(), new Set()]
   const all = Array.from({ length: 1200 }, (_, name) => ({
     msUntilCheck: () => (visited.add(name), ends.has(name) ? 60_000 : 0),
