@@ -3,7 +3,7 @@
 
 Usage: hold.py NAME ELECTION HOST:PORT...
 
-Requires python3-grpcio and protobuf-compiler-grpc. For a secured agent, set ELECTION_BEARER and ELECTION_TLS_CA.
+Requires grpcio and protobuf from PyPI, and Debian's protobuf-compiler-grpc. For a secured agent, set ELECTION_BEARER and ELECTION_TLS_CA.
 """
 import functools
 import itertools
