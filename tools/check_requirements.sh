@@ -5,6 +5,8 @@
 set -euo pipefail
 
 read -ra cc <<<"$("$(dirname "$0")/compiler.sh")"
+# Meson checks the version of a compiler that $CC selects. An old cc is good enough to look for headers.
+command -v "${cc[0]}" >/dev/null && has_compiler=true || has_compiler=false cc=(cc)
 
 has_header() { "${cc[@]}" -E -x c - <<<"#include <$1>" >/dev/null 2>&1; }
 
@@ -20,7 +22,7 @@ outdated() { # KIND NAME VERSION
     printf '%s\n' "$3" "$found" | sort -CV || echo "$found"
 }
 
-compiler() { command -v "${cc[0]}" >/dev/null; } # Meson checks the version of a compiler that $CC selects
+compiler() { $has_compiler; }
 
 program() { # NAME VERSION
     command -v "$1" >/dev/null && { [ "$2" = 0 ] || printf '%s\n' "$2" "$("$1" --version)" | sort -CV; }

@@ -14,6 +14,7 @@ PYTHON = """case $2 in
     venv) mkdir -p "$3/bin" && cp "$0" "$3/bin" ;;
     pip) echo installed >>pip-calls; [ ! -e offline ] || { echo "No matching distribution"; exit 1; } ;;
 esac"""
+OLD_CC = '[ "$1" != -dumpversion ] || exec echo 15; ! grep -q __GNUC__'
 RUNTIMES = {"python3": PYTHON, "node": "echo v26.0.0", "go": "echo go version go1.27.2 linux/amd64", "javac": "echo javac 25.0.3",
             "mvn": "echo 'Apache Maven 3.10.3 (4234abd)'", "cmake": "echo cmake version 4.4.4"}
 
@@ -87,24 +88,23 @@ def test_only_what_the_target_lacks_is_installed(machine):
 
 
 @pytest.mark.parametrize("programs, variable, expected", [
-    ({"cc": "", "clang-22": ""}, "", "cc"), ({"cc": "exit 1", "gcc-16": "", "clang-22": ""}, "", "gcc-16"), ({"cc": "exit 1", "clang": ""}, "", "clang"),
-    ({"cc": "exit 1", "clang": "exit 1"}, "", "clang-22"), ({"cc": ""}, "ccache gcc", "ccache gcc")])
+    ({"cc": "", "clang-22": ""}, "", "cc"), ({"cc": OLD_CC, "gcc-16": "", "clang-22": ""}, "", "gcc-16"), ({"cc": OLD_CC, "clang": ""}, "", "clang"),
+    ({"cc": OLD_CC, "clang": OLD_CC}, "", "clang-22"), ({"cc": ""}, "ccache gcc", "ccache gcc")])
 def test_the_first_recent_compiler_is_selected(machine, programs, variable, expected):
-    """An old compiler fails to preprocess the check of its version."""
     for name, script in programs.items():
         machine.program(name, script)
     assert machine.run("compiler.sh", CC=variable).stdout == f"{expected}\n"
 
 
 def test_clang_is_installed_if_cc_is_too_old(machine):
-    machine.program("cc", "exit 1")
+    machine.program("cc", OLD_CC)
     machine.program("apt-get", 'echo "apt-get $*" >>calls; case $* in *clang-22*) ln -s ninja bin/clang-22 ;; esac')
     result = machine.run("deps.sh", "build")
     assert (result.returncode, machine.installed()) == (0, ["clang-22"]), result.stderr
 
 
 def test_a_system_without_a_recent_compiler_is_too_old(machine):
-    machine.program("cc", "exit 1")
+    machine.program("cc", OLD_CC)
     machine.program("apt-cache", '[ "$2" = clang-22 ] || echo "  Candidate: 99"')
     result = machine.run("deps.sh", "build")
     assert (result.returncode, machine.installed()) == (1, [])

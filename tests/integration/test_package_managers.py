@@ -4,7 +4,7 @@ import shlex
 
 import pytest
 
-from test_dependencies import Machine
+from test_dependencies import OLD_CC, Machine
 
 COMPOSE = "    docker compose -f deploy/compose.yaml up --build --wait"
 FEDORA = ("gcc meson ninja-build pkgconf-pkg-config python3 protobuf-compiler protobuf-c-compiler glibc-devel hiredis-devel jansson-devel "
@@ -50,7 +50,7 @@ def test_one_command_installs_what_is_missing(tmp_path: pathlib.Path, manager: s
 @pytest.mark.parametrize("manager, programs, finding", [
     ("dnf", OLD_LIBRARY, "libcurl >= 7.87 (found 7.76.1)"),
     ("dnf", NOTHING | OLD_GLIBC, "glibc >= 2.34 (found 2.33)"),
-    ("dnf", {"cc": '[ "$1" = -dumpversion ] && echo 15'}, "GCC >= 16 or clang >= 22 (found 15)"),
+    ("dnf", {"cc": OLD_CC}, "GCC >= 16 or clang >= 22 (found 15)"),
     ("pacman", {"meson": "echo 0.63.3"}, "meson >= 1.0.0 (found 0.63.3)"),
     ("zypper", OLD_GLIBC, "glibc >= 2.34 (found 2.33)"),
     ("apt-get", OLD_GLIBC, "libc6-dev 2.34 or later is required, but this system offers 2.33-1"),
