@@ -68,7 +68,7 @@ def service(library: str, endpoints: str, *prefix: object) -> Iterator[job_progr
 def measure(library: str, size: int, idle_s: int) -> Cost:
     def listed() -> int:
         time.sleep(1)
-        command = [BUILD / "electctl", "jobs", "-o", "json", "--store", url]
+        command = [str(BUILD / "electctl"), "jobs", "-o", "json", "--store", url]
         return len(json.loads(subprocess.run(command, capture_output=True, timeout=60).stdout or "{}").get("jobs", []))
 
     def edit(number: int) -> None:

@@ -13,8 +13,10 @@ if [ -n "${TIDY_NODES:-}" ]; then
         limit+=("--extra-arg=$word")
     done
 fi
-# With -O2, system headers define the same macros and inline functions as in a release build.
-out=$(printf '%s\n' "$@" | xargs -P "$(nproc)" -n 1 clang-tidy-22 --quiet --config-file=.clang-tidy --extra-arg=-O2 "${limit[@]}" -p "$build" 2>&1)
+# With -O2, system headers define the same macros and inline functions as in a release build. The analyzer does not
+# know C23's form of va_start.
+arguments=(--quiet --config-file=.clang-tidy --extra-arg=-O2 --extra-arg=-D__builtin_c23_va_start=__builtin_va_start)
+out=$(printf '%s\n' "$@" | xargs -P "$(nproc)" -n 1 clang-tidy-22 "${arguments[@]}" "${limit[@]}" -p "$build" 2>&1)
 code=$?
 grep -E 'warning:|error:' <<<"$out" | sort -u
 # A finding makes clang-tidy, and so xargs, fail; so does a file that it could not read at all.

@@ -61,6 +61,7 @@ static void schedule_next(struct control *control);
 
 static struct control_update *first_update(const struct control *control)
 {
+    // NOLINTNEXTLINE(clang-analyzer-core.NullPointerArithm): the list is circular
     return CONTAINER_OF(control->updates.next, struct control_update, link);
 }
 

@@ -40,7 +40,7 @@ static int read_file(const char *path, struct buf *text)
     if (file != stdin) {
         (void)fclose(file);
     }
-    return errnum;
+    return errnum; // NOLINT(clang-analyzer-unix.Stream): fopen() never returns stdin
 }
 
 static json_t *load(const struct invocation *invocation)

@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -171,17 +172,16 @@ static void capture_warnings(const char *text, char warnings[WARNINGS_BYTES])
 {
     struct error error;
     struct command_line line;
-    FILE *captured = tmpfile();
+    int captured = memfd_create("stderr", MFD_CLOEXEC);
     int original = dup(STDERR_FILENO);
-    assert_non_null(captured);
     parse(&line, text);
     assert_int_equal(destination_resolve(&line.invocation, line.env, &error), EA_OK);
-    assert_int_equal(dup2(fileno(captured), STDERR_FILENO), STDERR_FILENO);
+    assert_int_equal(dup2(captured, STDERR_FILENO), STDERR_FILENO);
     variables_warn(&line.invocation, line.env);
     assert_int_equal(dup2(original, STDERR_FILENO), STDERR_FILENO);
-    assert_true(pread(fileno(captured), warnings, WARNINGS_BYTES - 1, 0) > 0);
+    assert_true(pread(captured, warnings, WARNINGS_BYTES - 1, 0) > 0);
     assert_int_equal(close(original), 0);
-    assert_int_equal(fclose(captured), 0);
+    assert_int_equal(close(captured), 0);
     free_line(&line);
 }
 
