@@ -453,6 +453,19 @@ def test_a_deleted_lease_that_nobody_holds_does_not_lower_the_token(agents, kube
     assert int(campaign(one, "job", "a")[1]["token"]) > token
 
 
+@pytest.mark.parametrize("successor", ["b", None])
+def test_a_lease_that_was_falsely_reported_as_missing_is_not_overwritten(agents, kube, successor):
+    misled, other = agents(kube).start(), agents(kube).start()
+    token = campaign(other, "job", "a", TERM)[1]["token"]
+    assert leader_of(misled, "job") == "a"
+    fault = kube.fault(verb="get", resource="leases", name="job", status=404, times=1)  # as a gateway can respond
+    assert (leader_of(misled, "job"), fault.hits) == ("a", 1)
+    assert resign(other, "job", "a")[0] == 200
+    assert not successor or campaign(other, "job", successor, TERM)[1]["elected"]
+    assert extend(misled, "job", "a", TERM, token=token)[0] == (409 if successor else 404)
+    assert spec(kube).get("holderIdentity", "") == (successor or "")
+
+
 def test_an_edited_lease_is_believed(agents, kube):
     agent = agents(kube).start()
     token = int(campaign(agent, "job", "a", 60000)[1]["token"])

@@ -33,6 +33,7 @@ struct cas_view {
     struct cas_record record;
     /* The uid of the most recently deleted record. Updates with this uid arrived late and are ignored. */
     char deleted_uid[CAS_VERSION_BYTES];
+    char deleted_version[CAS_VERSION_BYTES]; /* the last known version of that record */
     struct mono written; /* an upper bound on when the record was written, on the local clock */
     /* the longest term of the recent leases, including those whose writes were lost in a failover */
     int32_t longest_ms;

@@ -259,6 +259,25 @@ static void a_deleted_lease_is_held_until_its_time_is_over(void **state)
     assert_string_equal(rig->told, "elected a 5, expired a 5");
 }
 
+static void only_a_newer_version_disproves_a_deletion(void **state)
+{
+    static const struct {
+        const char *version;
+        bool is_rollback;
+        const char *leader;
+    } rows[] = {{"9", true, "a"}, {"10", true, "a"}, {"11", false, "b"}};
+    struct rig *rig = *state;
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        view_fini(&rig->view);
+        view_init(&rig->view, &(struct election_id){0}, &lease_format);
+        see(rig, "10", "a", 5, 15, NULL);
+        view_record_deleted(&rig->view, NULL, rig->now, rig->wall);
+        advance(rig, 1);
+        assert_int_equal(be_answered(rig, 0, rows[i].version, "b", 6), rows[i].is_rollback);
+        assert_true(str_eq(view_leader(&rig->view), str_of(rows[i].leader)));
+    }
+}
+
 static void without_a_duration_it_is_held_as_long_as_it_exists(void **state)
 {
     struct rig *rig = *state;
@@ -306,6 +325,7 @@ int main(void)
         RIG_TEST(of_others_it_is_guessed),
         RIG_TEST(an_expiry_comes_before_what_follows_it),
         RIG_TEST(a_deleted_lease_is_held_until_its_time_is_over),
+        RIG_TEST(only_a_newer_version_disproves_a_deletion),
         RIG_TEST(without_a_duration_it_is_held_as_long_as_it_exists),
         RIG_TEST(a_holder_that_is_no_name_is_told_to_nobody),
         RIG_TEST(an_epoch_without_data_loss_does_not_shorten_a_lease),
