@@ -15,7 +15,9 @@ def spawn(rig, command, **variables):
 
 def test_uwsgi_runs_each_time_once_and_finishes_its_run_after_sigterm(bare_rig, pki):
     job_recipes.write(bare_rig.directory, "background.py", "uwsgi_jobs.py")
-    (bare_rig.directory / "reports.py").write_text(python_programs.with_children(bare_rig.directory, job_recipes.REPORTS))
+    # A thread that is starting can take a signal that was meant for the main thread.
+    reports = job_recipes.REPORTS.replace("time.sleep(0.02)", "import threading; thread = threading.Thread(); thread.start(); thread.join()")
+    (bare_rig.directory / "reports.py").write_text(python_programs.with_children(bare_rig.directory, reports))
     (bare_rig.directory / "wsgi.py").write_text("from wsgiref.simple_server import demo_app as app\n")
     url = bare_rig.secure_agent(pki)
     bare_rig.agent = bare_rig.servers[-1]
@@ -23,9 +25,8 @@ def test_uwsgi_runs_each_time_once_and_finishes_its_run_after_sigterm(bare_rig, 
     job_recipes.runs_each_time_once_and_finishes_its_run_after_sigterm(bare_rig, replica)
 
 
-@pytest.mark.parametrize("option", ["--enable-threads", "--lazy-apps"])
 @pytest.mark.parametrize("constructor", ["Election('scheduler')", "Jobs()"])
-def test_uwsgi_without_a_required_option_gets_a_warning(bare_rig, option, constructor):
+def test_uwsgi_without_lazy_apps_gets_a_warning(bare_rig, constructor):
     (bare_rig.directory / "uwsgi_jobs.py").write_text(f"import election_agent\napp = election_agent.{constructor}.supervise()\n")
-    server = spawn(bare_rig, python_programs.command("uwsgi").replace(option, ""), ELECTION_ENDPOINTS=bare_rig.agent.url)
+    server = spawn(bare_rig, python_programs.command("uwsgi").replace("--lazy-apps", ""), ELECTION_ENDPOINTS=bare_rig.agent.url)
     wait_for(lambda: "the election may not run in uWSGI workers" in server.output, "the warning")

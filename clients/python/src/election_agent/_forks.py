@@ -18,13 +18,10 @@ _not_yet_forked: dict[object, tuple[Callable[[object], bool], Log]] = {}
 def watch(owner: object, is_busy_on: Callable[[object], bool], log: Log) -> None:
     """Warn once if the process forks, unless the thread that forks runs the owner's work."""
     _not_yet_forked[owner] = (is_busy_on, log)
-    # uWSGI forks without running Python's fork hooks, and disables threads by default.
+    # uWSGI forks without running Python's fork hooks.
     uwsgi = sys.modules.get("uwsgi")
-    if not uwsgi or not hasattr(uwsgi, "worker_id"):
-        return
-    if not getattr(uwsgi, "has_threads", False) or uwsgi.worker_id() == 0:
-        message = "the election may not run in uWSGI workers; use --enable-threads --lazy-apps"
-        log.write(logging.WARNING, message)
+    if uwsgi and hasattr(uwsgi, "worker_id") and uwsgi.worker_id() == 0:
+        log.write(logging.WARNING, "the election may not run in uWSGI workers; use --lazy-apps")
 
 
 def forget(owner: object) -> None:
