@@ -12,6 +12,7 @@
 #include <limits.h>
 #include <poll.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -277,6 +278,17 @@ EXPORT int nanosleep(const struct timespec *duration, struct timespec *remaining
         *remaining = from_us(left_us > 0 ? left_us : 0);
     }
     return result;
+}
+
+/* A Python that was built for an old glibc, such as conda-forge's, waits for its locks with a deadline on this clock. */
+EXPORT int sem_timedwait(sem_t *restrict semaphore, const struct timespec *restrict deadline)
+{
+    int64_t us = 0;
+    if (shared->running) {
+        (void)read_us(CLOCK_REALTIME, &us);
+    }
+    struct timespec real = from_us(to_us(*deadline) - us);
+    return sem_clockwait(semaphore, CLOCK_REALTIME, &real);
 }
 
 EXPORT int gettimeofday(struct timeval *restrict out, void *restrict zone)
