@@ -97,7 +97,7 @@ def test_next_js(bare_rig, tmp_path):
 def test_the_inline_examples_and_the_unchanged_schedule(tmp_path):
     write_project(tmp_path, "jobs.mjs")
     recipes.write_files("typescript", tmp_path, "jobs.mjs")
-    watchdog, unit_test = re.findall(r"`(await .*?)`", PAGE.read_text())
+    watchdog, unit_test = re.findall(r"`(await (?:lease|report)\b.*?)`", PAGE.read_text())
     sdk.execute("node", "--input-type=module", "-e", f"""
         import {{ Lease }} from 'election-agent-client'
         import {{ jobs }} from './jobs.mjs'

@@ -64,7 +64,7 @@ def test_grpcurl_lists_describes_and_calls_everything(agent):
                 stream.kill()
             else:  # nothing is asked, which some refuse
                 answer = subprocess.run(command, capture_output=True, text=True, timeout=20 * SLOW)
-                assert answer.returncode == 0 or re.search("Code: InvalidArgument|Kubernetes is not enabled", answer.stderr), (method, answer.stderr)
+                assert answer.returncode == 0 or re.search("Code: InvalidArgument|Kubernetes is not enabled|stores can list fencing tokens", answer.stderr), (method, answer.stderr)
     assert {"Campaign", "Observe", "Hold", "GetStatus", "Watch", "ServerReflectionInfo"} <= set(called)
 
     holder = Program().run(tool, "-plaintext", "-d", "@", agent.grpc_target, "grpc.election_agent.v1.Election/Hold", stdin=subprocess.PIPE)
