@@ -34,9 +34,12 @@ def format_table(files: list[dict[str, Any]]) -> str:
 def report() -> None:
     REPORT.mkdir(exist_ok=True)
     summary = REPORT / "summary.json"
+    compiler = json.loads((BUILD / "meson-info/intro-compilers.json").read_text())["host"]["c"]
+    gcov = {"clang": "llvm-cov-22 gcov", "gcc": os.environ.get("GCOV", "gcov")}[compiler["id"]]
     # No passing test can take the failing branch of an assertion.
     subprocess.run(["gcovr", "--root", ROOT, "--filter", "src/", "--object-directory", BUILD, "--exclude-branches-by-pattern", r"\s*assert\(.*",
-                    "--json-summary", summary, "--html-details", REPORT / "index.html", BUILD / "src", *BUILD.glob("elect*.p")], cwd=ROOT, check=True)
+                    "--gcov-executable", gcov, "--json-summary", summary, "--html-details", REPORT / "index.html",
+                    BUILD / "src", *BUILD.glob("elect*.p")], cwd=ROOT, check=True)
     print(format_table(json.loads(summary.read_text())["files"]))
     print(f"{REPORT.relative_to(ROOT)}/index.html shows the branches that no test takes")
 

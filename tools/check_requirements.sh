@@ -1,12 +1,16 @@
 #!/usr/bin/env bash
 # Lists everything that is missing or too old or too new to build the three programs, and the next step. Meson would stop at the first one.
-# With --packages, prints "DEBIAN_PACKAGE VERSION" for each of them instead, and succeeds.
+# With --packages, prints "DEBIAN_PACKAGE VERSION" for each of them instead.
 # shellcheck disable=SC2317 # compiler(), program() and library() are called by name
 set -euo pipefail
 
 read -ra cc <<<"$("$(dirname "$0")/compiler.sh")"
 # Meson checks the version of a compiler that $CC selects. An old cc is good enough to look for headers.
 command -v "${cc[0]}" >/dev/null && has_compiler=true || has_compiler=false cc=(cc)
+if ! $has_compiler && [ -n "${CC:-}" ]; then
+    echo "cannot find the compiler \"$CC\"; unset CC, or set it to GCC 16 or clang 22" >&2
+    exit 1
+fi
 
 has_header() { "${cc[@]}" -E -x c - <<<"#include <$1>" >/dev/null 2>&1; }
 

@@ -11,7 +11,7 @@ require() { # NAME VERSION COMMAND...
         found=${BASH_REMATCH[0]}
         ! printf '%s\n' "$2" "$found" | sort -CV || return 0
     fi
-    lacking+=("$1 $2 or later, as $3 (found $found)")
+    lacking+=("$3: $1 $2 or later is required, found $found")
 }
 
 for runtime in $(printf '%s\n' "$@" | sort -u); do

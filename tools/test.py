@@ -84,7 +84,6 @@ BUILDS: dict[str, dict[str, Any]] = {
     },
     "coverage": {
         "dir": "build-coverage",
-        "cc": "gcc",
         "options": ["-Doptimization=0", "-Ddebug=false", "-Db_coverage=true", f"-Dc_args=-D_GNU_SOURCE -include '{ROOT}/tools/coverage.h'"],
     },
 }

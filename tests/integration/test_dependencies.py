@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-UTILITIES = "bash cat chmod cmp comm cp dirname echo find flock grep ln mkdir mv rm sed sort tail xargs".split()
+UTILITIES = "bash cat chmod cmp comm cp dirname echo find flock grep ln mkdir mv rm sed sort tail tr xargs".split()
 PYTHON = """case $2 in
     "") echo Python 3.15.1 ;;
     venv) mkdir -p "$3/bin" && cp "$0" "$3/bin" ;;
@@ -103,24 +103,29 @@ def test_clang_is_installed_if_cc_is_too_old(machine):
     assert (result.returncode, machine.installed()) == (0, ["clang-22"]), result.stderr
 
 
-def test_a_system_without_a_recent_compiler_is_too_old(machine):
+def test_a_system_without_a_recent_compiler_is_told_where_to_get_one(machine):
     machine.program("cc", OLD_CC)
     machine.program("apt-cache", '[ "$2" = clang-22 ] || echo "  Candidate: 99"')
     result = machine.run("deps.sh", "build")
     assert (result.returncode, machine.installed()) == (1, [])
-    assert result.stderr.splitlines()[1:-2] == ["    GCC 16 or clang 22 is required, but this system offers no package clang-22"]
+    assert "GCC 16 or clang 22 is required" in result.stderr and "bookworm-security" in result.stderr
+
+
+def test_a_missing_compiler_in_cc_is_not_replaced(machine):
+    result = machine.run("deps.sh", "build", CC="gcc-17")
+    assert (result.returncode, machine.installed()) == (1, []) and '"gcc-17"; unset CC' in result.stderr
 
 
 @pytest.mark.parametrize("sets, program, script, finding", [
     ("build", "python3", "echo Python 3.11.2", None), ("build", "node", None, None), ("build test", "go", None, None), ("build test", "javac", None, None),
-    ("build test", "python3", "echo Python 3.9.2", "Python 3.15 or later, as python3 (found 3.9.2)"),
-    ("build test", "python3", "echo 'pyenv: version 3.15 is not installed' >&2; exit 1", "Python 3.15 or later, as python3 (found none)"),
-    ("build test", "node", "echo v18.19.0", "Node.js 26 or later, as node (found 18.19.0)"),
-    ("build test all", "node", None, "Node.js 26 or later, as node (found none)"),
-    ("build test all", "cmake", "echo cmake version 3.25.1", "CMake 4.4 or later, as cmake (found 3.25.1)"),
-    ("build lint", "go", "echo go version go1.19.8 linux/amd64", "Go 1.27 or later, as go (found 1.19.8)"),
-    ("clients", "javac", "echo javac 17.0.9", "JDK 25 or later, as javac (found 17.0.9)"),
-    ("frameworks", "mvn", "echo Apache Maven 3.9.11", "Maven 3.10 or later, as mvn (found 3.9.11)")])
+    ("build test", "python3", "echo Python 3.9.2", "python3: Python 3.15 or later is required, found 3.9.2"),
+    ("build test", "python3", "echo 'pyenv: version 3.15 is not installed' >&2; exit 1", "python3: Python 3.15 or later is required, found none"),
+    ("build test", "node", "echo v18.19.0", "node: Node.js 26 or later is required, found 18.19.0"),
+    ("build test all", "node", None, "node: Node.js 26 or later is required, found none"),
+    ("build test all", "cmake", "echo cmake version 3.25.1", "cmake: CMake 4.4 or later is required, found 3.25.1"),
+    ("build lint", "go", "echo go version go1.19.8 linux/amd64", "go: Go 1.27 or later is required, found 1.19.8"),
+    ("clients", "javac", "echo javac 17.0.9", "javac: JDK 25 or later is required, found 17.0.9"),
+    ("frameworks", "mvn", "echo Apache Maven 3.9.11", "mvn: Maven 3.10 or later is required, found 3.9.11")])
 def test_a_runtime_that_the_target_lacks_is_reported_before_anything_is_installed(machine, sets, program, script, finding):
     machine.lack("curl", "git")
     machine.program(program, script)
@@ -144,6 +149,15 @@ def test_python_packages_are_installed_again_only_after_a_failure_or_a_change(ma
     assert install() == (0, 3, False)
     machine.home = machine.home.rename(machine.home.with_name(f"{machine.home.name} moved"))
     assert install() == (0, 4, False)
+
+
+@pytest.mark.parametrize("outdated, status", [(".deps/venv/bin/python3", 0), ("bin/python3", 1)])
+def test_the_python_that_would_create_the_environment_is_checked(machine, outdated, status):
+    assert machine.run("deps.sh", "test").returncode == 0
+    (machine.home / outdated).write_text(f"#!/bin/sh\n{PYTHON.replace('3.15.1', '3.14.8')}\n")
+    (machine.home / "tests/requirements.txt").write_text("pytest==2\n")
+    assert machine.run("deps.sh", "test", PATH=f"{machine.home}/.deps/venv/bin:{machine.home}/bin").returncode == status
+    assert "3.15.1" in (machine.home / ".deps/venv/bin/python3").read_text()
 
 
 def test_a_system_that_is_too_old_learns_what_it_lacks_before_anything_is_installed(machine):

@@ -9,6 +9,7 @@ import pytest
 
 from harness.agent import BUILD, SLOW, VARIANT, free_port, wait_for
 from harness.election_fixtures import TTL, directly, node, on_redis, redis_fault, pair, servers, way  # noqa: F401
+from harness.program import compiler
 from test_redis import allow
 from test_redis_tls import pki  # noqa: F401 (a fixture)
 
@@ -223,7 +224,7 @@ def test_a_program_can_be_linked_statically(tmp_path):
                       "    return election_run(&e, &c, 0, 0) == ELECTION_CONFIG && uv_run() ? 0 : 1;\n}\n")
     include = os.path.join(os.path.dirname(__file__), "..", "..", "include")
     sanitizer = {"asan": ["clang-22", "-fsanitize=address,undefined"], "tsan": ["clang-22", "-fsanitize=thread"],
-                 "coverage": ["gcc", "--coverage"]}.get(VARIANT, ["cc"])
+                 "coverage": [compiler(), "--coverage"]}.get(VARIANT, ["cc"])
     program = tmp_path / "program"
     archive = BUILD / "src/client/libelection.a"
     flags = subprocess.check_output(["pkg-config", "--static", "--libs", "./election.pc"], cwd=BUILD / "meson-private", text=True, timeout=60).split()

@@ -103,7 +103,7 @@ class Machine(Space):
         return ["nsenter", f"--target={self.process.pid}", "--net", "--mount", f"--wd={self.home}/root", *words]
 
     def environment(self):
-        return {"HOME": f"{self.home}/root", "PATH": f"{self.home}/bin:{PROGRAMS}:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8"}
+        return {"HOME": f"{self.home}/root", "PATH": f"{self.home}/bin:{PROGRAMS}:{os.path.dirname(sys.executable)}:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8"}
 
     def inside(self, *words, **options):
         return self.run(*words, env=self.environment(), **options)

@@ -138,6 +138,11 @@ def wait_for(condition, what, seconds=10):
         pause = min(pause * 1.3, 0.03)  # most conditions hold soon, and polling the others costs CPU
 
 
+def compiler():
+    """The C compiler that `make` selects."""
+    return subprocess.check_output([pathlib.Path(__file__).resolve().parents[3] / "tools/compiler.sh"], text=True, timeout=60).strip()
+
+
 def stopwatch():
     """Returns a function that gives the milliseconds since this call. Subtract them from a lower bound on a lease's remaining time."""
     start = time.monotonic()
