@@ -35,7 +35,7 @@ def report() -> None:
     REPORT.mkdir(exist_ok=True)
     summary = REPORT / "summary.json"
     compiler = json.loads((BUILD / "meson-info/intro-compilers.json").read_text())["host"]["c"]
-    gcov = {"clang": "llvm-cov-22 gcov", "gcc": os.environ.get("GCOV", "gcov")}[compiler["id"]]
+    gcov = os.environ.get("GCOV", "llvm-cov-22 gcov" if compiler["id"] == "clang" else "gcov")
     # No passing test can take the failing branch of an assertion.
     subprocess.run(["gcovr", "--root", ROOT, "--filter", "src/", "--object-directory", BUILD, "--exclude-branches-by-pattern", r"\s*assert\(.*",
                     "--gcov-executable", gcov, "--json-summary", summary, "--html-details", REPORT / "index.html",

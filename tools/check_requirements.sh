@@ -7,7 +7,7 @@ set -euo pipefail
 read -ra cc <<<"$("$(dirname "$0")/compiler.sh")"
 # Meson checks the version of a compiler that $CC selects. An old cc is good enough to look for headers.
 command -v "${cc[0]}" >/dev/null && has_compiler=true || has_compiler=false cc=(cc)
-if ! $has_compiler && [ -n "${CC:-}" ]; then
+if ! $has_compiler && [ "${CC:-clang-22}" != clang-22 ]; then
     echo "cannot find the compiler \"$CC\"; unset CC, or set it to GCC 16 or clang 22" >&2
     exit 1
 fi

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Creates the virtual environment .deps/venv with the packages of tests/requirements.txt, unless it is up to date.
+# With --prune, it only removes an outdated environment.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 venv=.deps/venv
@@ -12,8 +13,10 @@ flock 9
 wanted=$(pwd -P && cat .python-version tests/requirements.txt)
 [[ ! -x $venv/bin/python3 || $(cat $venv/.installed 2>/dev/null) != "$wanted" ]] || exit 0
 
-echo "Installing Python packages in $venv"
 rm -rf $venv
+[ "${1:-}" != --prune ] || exit 0
+
+echo "Installing Python packages in $venv"
 if ! output=$(exec 2>&1 && python3 -m venv $venv && $venv/bin/python3 -m pip install --quiet -r tests/requirements.txt); then
     tail -n 10 <<<"$output" >&2
     echo "cannot install the Python packages; if a proxy uses a private CA, set PIP_CERT to its certificate file" >&2

@@ -8,6 +8,7 @@ import recipes
 from job_programs import last_attempt
 
 # A run waits while the file "hold" exists. It uses a thread pool, whose threads Python joins before it runs atexit.
+# It reports its start after that thread has started, because uWSGI would exit in a starting thread that takes its signal.
 REPORTS = """
 import asyncio, os, time
 from concurrent.futures import ThreadPoolExecutor
@@ -17,9 +18,10 @@ def wait():
         time.sleep(0.02)
 
 def write(lease, at):
-    os.write(1, f"started {at} in {os.getpid()}\\n".encode())
     with ThreadPoolExecutor() as pool:
-        pool.submit(wait).result()
+        waiting = pool.submit(wait)
+        os.write(1, f"started {at} in {os.getpid()}\\n".encode())
+        waiting.result()
     os.write(1, f"completed {at}\\n".encode())
 """
 

@@ -71,7 +71,7 @@ def test_the_scheduled_time_is_in_the_zone_and_utc_needs_no_zone_data(bare_rig):
         jobs.run()
 
         zoneinfo.reset_tzpath([])
-        sys.modules["tzdata"] = None
+        sys.modules["tzdata"] = sys.modules["tzdata.zoneinfo"] = None
         Jobs().add("report", "@daily", print, zone="UTC")
         try:
             Jobs().add("report", "@daily", print, zone="Europe/Berlin")

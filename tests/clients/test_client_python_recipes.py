@@ -1,4 +1,6 @@
 """The uWSGI recipe in docs/clients/python.md, with its command. tests/frameworks covers the other recipes."""
+import signal
+
 import pytest
 
 import job_recipes
@@ -15,14 +17,20 @@ def spawn(rig, command, **variables):
 
 def test_uwsgi_runs_each_time_once_and_finishes_its_run_after_sigterm(bare_rig, pki):
     job_recipes.write(bare_rig.directory, "background.py", "uwsgi_jobs.py")
-    # A thread that is starting can take a signal that was meant for the main thread.
-    reports = job_recipes.REPORTS.replace("time.sleep(0.02)", "import threading; thread = threading.Thread(); thread.start(); thread.join()")
-    (bare_rig.directory / "reports.py").write_text(python_programs.with_children(bare_rig.directory, reports))
+    (bare_rig.directory / "reports.py").write_text(python_programs.with_children(bare_rig.directory, job_recipes.REPORTS))
     (bare_rig.directory / "wsgi.py").write_text("from wsgiref.simple_server import demo_app as app\n")
     url = bare_rig.secure_agent(pki)
     bare_rig.agent = bare_rig.servers[-1]
     replica = spawn(bare_rig, python_programs.command("uwsgi"), ELECTION_ENDPOINTS=url, ELECTION_TLS_CA=pki / "ca.crt")
     job_recipes.runs_each_time_once_and_finishes_its_run_after_sigterm(bare_rig, replica)
+
+
+def test_uwsgi_loads_the_application_again_after_sighup(bare_rig):
+    (bare_rig.directory / "uwsgi_jobs.py").write_text("from wsgiref.simple_server import demo_app as app\n")
+    server = spawn(bare_rig, python_programs.command("uwsgi"))
+    server.wait_for(lambda: server.output.count("WSGI app 0") == 2, "both workers")
+    server.signal(signal.SIGHUP)
+    server.wait_for(lambda: server.output.count("WSGI app 0") == 4, "the new workers", 60)
 
 
 @pytest.mark.parametrize("constructor", ["Election('scheduler')", "Jobs()"])

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-UTILITIES = "bash cat chmod cmp comm cp dirname echo find flock grep ln mkdir mv rm sed sort tail tr xargs".split()
+UTILITIES = "bash cat chmod cmp comm cp dirname echo find flock grep ln mkdir mv rm sed sort tail xargs".split()
 PYTHON = """case $2 in
     "") echo Python 3.15.1 ;;
     venv) mkdir -p "$3/bin" && cp "$0" "$3/bin" ;;
@@ -151,13 +151,13 @@ def test_python_packages_are_installed_again_only_after_a_failure_or_a_change(ma
     assert install() == (0, 4, False)
 
 
-@pytest.mark.parametrize("outdated, status", [(".deps/venv/bin/python3", 0), ("bin/python3", 1)])
-def test_the_python_that_would_create_the_environment_is_checked(machine, outdated, status):
+@pytest.mark.parametrize("outdated, version, status", [(".deps/venv/bin/python3", 2, 0), ("bin/python3", 2, 1), ("bin/python3", 1, 0)])
+def test_the_python_that_the_tests_would_use_is_checked(machine, outdated, version, status):
     assert machine.run("deps.sh", "test").returncode == 0
     (machine.home / outdated).write_text(f"#!/bin/sh\n{PYTHON.replace('3.15.1', '3.14.8')}\n")
-    (machine.home / "tests/requirements.txt").write_text("pytest==2\n")
+    (machine.home / "tests/requirements.txt").write_text(f"pytest=={version}\n")
     assert machine.run("deps.sh", "test", PATH=f"{machine.home}/.deps/venv/bin:{machine.home}/bin").returncode == status
-    assert "3.15.1" in (machine.home / ".deps/venv/bin/python3").read_text()
+    assert status or "3.15.1" in (machine.home / ".deps/venv/bin/python3").read_text()
 
 
 def test_a_system_that_is_too_old_learns_what_it_lacks_before_anything_is_installed(machine):

@@ -119,7 +119,9 @@ def test_one_timeout_shows_a_sidecar_the_change_that_its_dead_watch_missed(kube,
     lease("a")
     follower = electors(kube, "follower", ca=str(pki / "ca.crt"), strategy=strategy)
     wait_for(lambda: follower.leader == "a" and kube.asked(verb="watch"), "the leader")
-    for successor in "b", "c":
+    for watches, (leader, successor) in enumerate(["ab", "bc"], 1):
+        # A connection that is opened after the others were silenced would never time out.
+        clock.wait_for(lambda: kube.asked(verb="watch") >= watches and kube.asked(verb="get", resource="pods", name=leader), "both connections")
         kube.silence_connections()
         lease(successor)
         clock.wait_for(lambda: follower.leader == successor, "the new leader", 30, step=1)
