@@ -6,7 +6,7 @@
 ProtobufCMessage *protobuf_new(const ProtobufCMessageDescriptor *type, struct arena *arena)
 {
     ProtobufCMessage *message = arena_alloc(arena, type->sizeof_message);
-    type->message_init(message);
+    protobuf_c_message_init(type, message);
     return message;
 }
 
