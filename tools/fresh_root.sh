@@ -51,7 +51,7 @@ echo "Creating a Debian $suite root, to run the commands as $user"
 if $release; then unpacker=git; else unpacker=unzip; fi
 tools/debian_root.sh create "$root" "$suite" "make,$unpacker,sudo,ca-certificates,libatomic1" # Node.js needs the last one
 # Debian's installer and its container images add this source. On Debian 12, only it has clang-22.
-echo "deb ${DEBIAN_MIRROR:-http://deb.debian.org/debian}-security $suite-security main" >>"$root/etc/apt/sources.list"
+sed -i -E 'p; s/^(deb \S+) (\S+) /\1-security \2-security /' "$root/etc/apt/sources.list"
 cp "${SSL_CERT_FILE:-/etc/ssl/certs/ca-certificates.crt}" "$root/etc/host-ca.crt" # for a proxy with a private CA
 
 runtimes=/opt/runtimes/bin
