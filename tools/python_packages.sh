@@ -1,21 +1,25 @@
 #!/usr/bin/env bash
 # Creates the virtual environment .deps/venv with the packages of tests/requirements.txt, unless it is up to date.
-# With --prune, it only removes an outdated environment.
+# With --check, its exit status only reports whether the environment is up to date.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 venv=.deps/venv
+
+# An environment contains absolute paths, so a checkout that was moved or copied needs a new one.
+wanted=$(pwd -P && cat .python-version tests/requirements.txt)
+is_current() { [[ -x $venv/bin/python3 && $(cat $venv/.installed 2>/dev/null) = "$wanted" ]]; }
+if [ "${1:-}" = --check ]; then
+    is_current
+    exit
+fi
 
 # One installation at a time: two targets may be running.
 mkdir -p .deps
 exec 9<.deps
 flock 9
-# An environment contains absolute paths, so a checkout that was moved or copied needs a new one.
-wanted=$(pwd -P && cat .python-version tests/requirements.txt)
-[[ ! -x $venv/bin/python3 || $(cat $venv/.installed 2>/dev/null) != "$wanted" ]] || exit 0
+! is_current || exit 0
 
 rm -rf $venv
-[ "${1:-}" != --prune ] || exit 0
-
 echo "Installing Python packages in $venv"
 if ! output=$(exec 2>&1 && python3 -m venv $venv && $venv/bin/python3 -m pip install --quiet -r tests/requirements.txt); then
     tail -n 10 <<<"$output" >&2

@@ -157,7 +157,7 @@ def test_the_python_that_the_tests_would_use_is_checked(machine, outdated, versi
     (machine.home / outdated).write_text(f"#!/bin/sh\n{PYTHON.replace('3.15.1', '3.14.8')}\n")
     (machine.home / "tests/requirements.txt").write_text(f"pytest=={version}\n")
     assert machine.run("deps.sh", "test", PATH=f"{machine.home}/.deps/venv/bin:{machine.home}/bin").returncode == status
-    assert status or "3.15.1" in (machine.home / ".deps/venv/bin/python3").read_text()
+    assert "3.15.1" in (machine.home / ".deps/venv/bin/python3").read_text()
 
 
 def test_a_system_that_is_too_old_learns_what_it_lacks_before_anything_is_installed(machine):
