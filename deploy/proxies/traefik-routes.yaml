@@ -28,7 +28,7 @@ http:
 
   #prefix middlewares:
     #prefix election-slash:
-      #prefix redirectRegex: {regex: '^(https?://[^/]+/elections-ui)$', replacement: '${1}/'}
+      #prefix redirectRegex: {regex: '^(https?://[^/]+/elections-ui)(\?.*)?$', replacement: '${1}/${2}'}
     #prefix election-prefix:
       #prefix stripPrefix: {prefixes: [/elections-ui]}
 

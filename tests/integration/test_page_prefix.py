@@ -55,6 +55,12 @@ def test_names_and_queries_pass_unchanged(site):
         assert site.request("GET", prefix + "/election/default/billing%2Finvoices").json()["leader"] == "ann"
 
 
+@pytest.mark.parametrize("options", ["prefix"])
+def test_the_redirect_to_the_page_keeps_the_query(site):
+    for query in "", "?search=a%20b&kind=x":
+        assert site.request("GET", "/elections-ui" + query).url == f"{site.proxy.url}/elections-ui/{query}"
+
+
 @pytest.mark.thorough
 @pytest.mark.xdist_group("page")
 @pytest.mark.parametrize("options", ["prefix", "tls prefix"])
