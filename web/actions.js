@@ -21,7 +21,7 @@ export class Actions {
 
   to = h('input', { name: 'to', required: true, autocomplete: 'off', spellcheck: false, placeholder: 'candidate', list: 'one-names' });
   names = h('datalist', { id: 'one-names' });
-  wait = h('input', { name: 'wait', type: 'number', min: '0', max: '3600', value: '10' });
+  wait = h('input', { name: 'wait', type: 'number', min: '0', max: '3600', value: '10', oninput: () => { this.election.hasDefaultDrain = false; } });
   step = h('button', { type: 'button', onclick: () => this.stepDown() }, 'Step down');
   force = h('button', { type: 'button', className: 'danger', onclick: () => this.resign() }, 'Force resign');
   form = h('form', { className: 'actions', hidden: true, onsubmit: (/** @type {Event} */ event) => { event.preventDefault(); this.handOver(); } },
@@ -32,11 +32,11 @@ export class Actions {
   banner = h('p', { className: 'banner' }); // For a warning that arrives after the dialog has closed.
 
   /**
-   * @param {{kind: string, name: string, term: number}} election
+   * @param {import('./operations.js').Election} election
    * @param {() => void} changed
    */
   constructor(election, changed) {
-    this.election = election;
+    this.election = { ...election, term: 0, hasDefaultDrain: true };
     this.changed = changed;
   }
 
@@ -108,9 +108,26 @@ export class Actions {
     this.changed();
   }
 
+  /** @param {string} name */
+  choose(name) {
+    this.to.value = name;
+    this.to.focus();
+  }
+
+  /**
+   * Returns a warning if priorities can undo a change to one of `successors`. See src/electctl/candidate_name.c.
+   * @type {(successors: string[]) => string[]}
+   */
+  preemptionWarning(successors) {
+    const live = this.info.candidates.filter((c) => c.leading || this.waiting.possible.includes(c.name)).sort((a, b) => a.priority - b.priority);
+    const next = live.find(({ name }) => successors.includes(name));
+    return next && live[0].priority < next.priority
+      ? [`"${live[0].name}" has a better priority than the next leader, and can preempt it. Stop that candidate, or set the option min_tenure.`] : [];
+  }
+
   handOver() {
-    const { leader, token } = this.info;
-    const to = this.to.value;
+    const { leader, token, candidates } = this.info;
+    const to = candidates.some(({ name }) => name === this.to.value) ? this.to.value : this.to.value.trim();
     const drain = Number(this.wait.value) * 1000;
     const term = this.election.term || DEFAULT_TERM_MS;
     const age = this.waiting.unconfirmed.get(to);
@@ -118,6 +135,7 @@ export class Actions {
     const warnings = [];
     if (to === leader) warnings.push(`"${to}" is already the leader.`);
     else if (!this.suggested.includes(to)) warnings.push(`"${to}" ${state}. If no process uses this name, no work is done for ${span(term)}.`);
+    if (leader && to !== leader) warnings.push(...this.preemptionWarning([to]));
     if (leader && !drain) warnings.push(`Without a drain timeout, ${leader} may keep acting as leader until its lease expires.`);
     if (warnings.length && !confirm([`Hand over to ${to}?`, ...warnings].join('\n\n'))) return;
     this.report(handOver(this.election, { leader: to, term, drain, ...(leader ? { from: leader, token } : {}) }), drain);
@@ -129,7 +147,8 @@ export class Actions {
     if (!this.wait.reportValidity()) return;
     if (!drain) {
       say(this.told, 'A step-down requires a drain timeout of at least 1 s.');
-    } else if (confirm(`Make ${leader} step down?\n\nAnother replica takes over. If none is waiting, the same replica can lead again.`)) {
+    } else if (confirm([`Make ${leader} step down?`, 'Another replica takes over. If none is waiting, the same replica can lead again.',
+      ...this.preemptionWarning(this.waiting.possible)].join('\n\n'))) {
       this.report(stepDown(this.election, leader, drain), drain);
     }
   }

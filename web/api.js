@@ -45,18 +45,19 @@ export async function json(method, path, body, wait = 0) {
 
 /**
  * Returns the rows of all pages of a list, or fails.
- * @param {string} list The path, which is also the member that has the rows.
+ * @param {string} path
  * @param {Record<string, string>} [query]
+ * @param {string} [member] The member that has the rows.
  */
-export async function listAll(list, query = {}) {
+export async function listAll(path, query = {}, member = path) {
   const rows = [];
   const tokens = new Set();
   let token = '';
   do {
     if (tokens.has(token)) throw new Error('the same page arrived twice; if a proxy is in the path, disable its cache and let it forward the query string');
     tokens.add(token);
-    const page = await json('GET', `${list}?${new URLSearchParams({ ...query, page_size: '1000', page_token: token })}`);
-    rows.push(...page[list]);
+    const page = await json('GET', `${path}?${new URLSearchParams({ ...query, page_size: '1000', page_token: token })}`);
+    rows.push(...page[member]);
     token = page.next_page_token;
   } while (token);
   return rows;

@@ -18,7 +18,7 @@ export function h(tag, props = {}, ...children) {
 export const by = (id) => document.getElementById(id);
 
 // The name of an election as a link to its details, and its kind.
-export const link = (kind, name) => [h('a', { href: `#${encodeURIComponent(kind)}/${encodeURIComponent(name)}` }, name),
+export const link = (kind, name) => [h('a', { href: `#${encodeURIComponent(kind)}/${encodeURIComponent(name)}` }, name.trim() ? name : `"${name}"`),
   kind === 'default' ? '' : h('small', {}, kind)];
 
 // Sets only what has changed: screen readers and selections are left in peace.

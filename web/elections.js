@@ -1,7 +1,7 @@
 // What is known of all elections, from the stream of changes and from what was read of single ones. No page in here.
 import { clock, leaderLabel, pauseHost, seconds } from './dom.js';
 import { matcher } from './search.js';
-import { isHeldOff, parseName, regroup } from './shards.js';
+import { isHeldOff, parseName, regroup } from './groups.js';
 
 const KEPT = 100; // changes of an election
 const HOUR = 3600e3;
@@ -20,11 +20,15 @@ const FAILURES = 4; // as in the alert ElectionWorkKeepsFailing
 export class Elections {
   all = new Map();
   jobs = new Map(); // rows of ListJobs, by key
+  jobsListedAt = 0; // when the listing of those rows began, by performance.now(); 0 before the first
   groups = new Map(); // shard groups, by key
+  checkpointed = new Map(); // the groups whose shards have checkpoints, by key
   parts = []; // elections named like a shard or slot
   kinds = new Set();
   ahead = 0; // the agent's clock less ours
   generation = 0;
+  isInSnapshot = false;
+  isHoldingOff = false; // whether the metrics report a hold-off
   taken = 0; // events of the stream; each election knows the number of its last one
 
   // The agent's time, in ms.
@@ -45,9 +49,9 @@ export class Elections {
     return found;
   }
 
-  // The agent now uses another store.
+  // The agent now uses another store, or the caller's permissions have changed.
   clear() {
-    Object.assign(this, { all: new Map(), jobs: new Map(), groups: new Map(), parts: [], kinds: new Set() });
+    Object.assign(this, { all: new Map(), jobs: new Map(), groups: new Map(), checkpointed: new Map(), parts: [], kinds: new Set() });
   }
 
   // After a disconnection, even an election that is still vacant may have had leaders.
@@ -65,12 +69,13 @@ export class Elections {
 
   // Whether there is no sign that the store was ever used. Required elections are listed even then.
   isStoreEmpty() {
-    return !this.jobs.size && [...this.all.values()].every(({ leader, changes }) => !leader && !changes.length);
+    return !this.jobs.size && !this.checkpointed.size && [...this.all.values()].every(({ leader, changes }) => !leader && !changes.length);
   }
 
   // A stream begins: whom it doesn't name before `complete`, nobody leads.
   begin() {
     this.generation++;
+    this.isInSnapshot = true;
   }
 
   take(event) {
@@ -78,6 +83,7 @@ export class Elections {
     const taken = ++this.taken;
     if (event.action === 'complete') {
       this.ahead = time - Date.now();
+      this.isInSnapshot = false;
       for (const election of this.all.values()) {
         if (election.seen !== this.generation && election.leader) {
           Object.assign(election, { leader: '', token: '', since: 0, ends: 0, read: false, hasHistory: false, hasVanished: true, taken });
@@ -87,10 +93,12 @@ export class Elections {
     }
     if (event.action === 'lagged') {
       this.begin();
+      for (const election of this.all.values()) election.isDoubted ||= !election.leader && !!election.taken && this.lacksLeader(election);
       return null;
     }
     const election = this.at(event.kind, event.election);
     election.seen = this.generation;
+    election.isDenied = false;
     election.taken = taken;
     if (event.action === 'leads') {
       if (election.token !== event.token) {
@@ -99,16 +107,20 @@ export class Elections {
       return null;
     }
     if (event.action === 'vacant') {
-      if (election.leader) Object.assign(election, { hasHistory: false, hasVanished: true });
+      if (election.leader) Object.assign(election, { since: 0, hasHistory: false, hasVanished: true });
       Object.assign(election, { leader: '', token: '', ends: 0, read: false, waitingUntil: Date.now() + WAITING });
       return null;
     }
-    this.change(election, event);
+    const isNew = this.change(election, event);
+    if (this.isInSnapshot) { // An earlier expiry. The agent may have missed later changes.
+      if (isNew || election.leader) Object.assign(election, { leader: '', token: '', since: time, ends: 0, read: false, hasHistory: false, isDoubted: true });
+      return null;
+    }
     if (BEGINS.has(event.action)) {
-      Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: time, ends: 0, blocked: '', waitingUntil: 0, overdueAt: 0 });
+      Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: time, ends: 0, blocked: '', isInterrupted: false, waitingUntil: 0, overdueAt: 0 });
       election.isRetired = event.leader === FORGET;
-    } else if (ENDS.has(event.action) && election.token === event.token) {
-      Object.assign(election, { leader: '', token: '', since: time, ends: 0, read: false });
+    } else if (ENDS.has(event.action) && (election.token === event.token || !election.leader)) {
+      Object.assign(election, { leader: '', token: '', since: time, ends: 0, blocked: '', isInterrupted: false, read: false });
     }
     return election;
   }
@@ -116,10 +128,11 @@ export class Elections {
   change(election, event) {
     const one = { time: Date.parse(event.at), action: event.action, leader: event.leader, previous: event.previous, token: event.token };
     const known = election.changes.some((c) => c.token === one.token && c.action === one.action);
-    if (known) return;
+    if (known) return false;
     election.changes.push(one);
     election.changes.sort((a, b) => a.time - b.time);
     if (election.changes.length > KEPT) election.changes.shift();
+    return true;
   }
 
   // GetElection's answer, while it is on its way. What the stream tells meanwhile may be newer, and is not told again.
@@ -131,11 +144,15 @@ export class Elections {
     for (const event of info.events) this.change(election, event);
     if (election.taken > taken) return info;
     if (info.blocked === 'hold_off' && !info.leader && info.candidates.length) election.waitingUntil = Date.now() + WAITING;
+    // In a hold-off, the last change can be the start of a lease that ended at an unknown time.
+    const last = election.changes.at(-1);
+    const vacantSince = ENDS.has(last?.action) ? last.time : !election.leader && election.since;
     Object.assign(election, {
-      read: true, hasHistory: true, hasVanished: false, leader: info.leader, metadata: info.metadata, token: info.leader ? info.token : '', term: info.term || election.term,
+      isInterrupted: info.blocked === 'hold_off' && !info.leader && (!!election.leader || !!election.isInterrupted || BEGINS.has(last?.action)),
+      read: true, hasHistory: true, hasVanished: false, isDoubted: false, leader: info.leader, metadata: info.metadata, token: info.leader ? info.token : '', term: info.term || election.term,
       overdueAt: info.term && this.now() - Date.parse(info.renewed_at) > info.term ? Date.parse(info.renewed_at) + info.term : 0,
       blocked: info.blocked, blockedUntil: Number(info.blocked_for) ? this.now() + Number(info.blocked_for) : 0,
-      since: Date.parse(info.elected_at) || election.changes.at(-1)?.time || (!info.leader && election.since) || 0,
+      since: (info.leader ? Date.parse(info.elected_at) || last?.time : vacantSince) || 0,
     });
     this.left(election, info.expires_in);
     return info;
@@ -146,12 +163,23 @@ export class Elections {
     election.asked = this.now();
   }
 
+  // Empty if there is none, or if only a hold-off keeps the lease.
+  leaderOf(election) {
+    return isHeldOff(election) ? '' : election.leader;
+  }
+
+  // Whether a snapshot has dropped the election, and no read has confirmed its vacancy. It may just be hidden from the caller.
+  isUnknown({ leader, hasVanished, seen }) {
+    return !leader && !!hasVanished && seen !== this.generation;
+  }
+
   // What keeps the election from having a leader, and until when. Empty if nothing does.
-  block({ leader, blocked, blockedUntil, waitingUntil, error }) {
-    if (leader) return '';
-    if (!blocked) return (waitingUntil > Date.now() && error) || '';
-    const left = blockedUntil - this.now();
-    return (BLOCKS[blocked] || blocked) + (left > 0 ? ` until ${clock(blockedUntil)} (${seconds(left)})` : '');
+  block(election) {
+    if (this.leaderOf(election)) return '';
+    const [blocked, until] = election.leader ? ['hold_off', election.ends] : [election.blocked, election.blockedUntil];
+    if (!blocked) return (election.waitingUntil > Date.now() && election.error) || '';
+    const left = until - this.now();
+    return (BLOCKS[blocked] || blocked) + (left > 0 ? ` until ${clock(until)} (${seconds(left)})` : '');
   }
 
   // The metrics report no leader for an election that is required or has candidates. The stream may not list it.
@@ -164,7 +192,7 @@ export class Elections {
   // A hold-off keeps the lease of a dead leader. The metrics lag, and clocks can differ, so both signs are needed.
   isOverdue(election) {
     const { leader, overdueAt, waitingUntil } = election;
-    return isHeldOff(election) || (!!leader && !!overdueAt && waitingUntil > Date.now());
+    return isHeldOff(election) || (!!leader && !!overdueAt && (waitingUntil > Date.now() || this.isHoldingOff));
   }
 
   keepsFailing({ failedLeases }) {
@@ -173,17 +201,19 @@ export class Elections {
 
   // A problem that an election can have despite a lease. Empty if there is none.
   warning(election) {
+    if (isHeldOff(election)) return `${leaderLabel(election.leader)} has stopped renewing its lease`;
     if (this.isOverdue(election)) return 'Stopped renewing; no successor until the lease expires';
     return this.keepsFailing(election) ? `Work keeps failing: ${election.failedLeases} times in 15 minutes` : '';
   }
 
   // A missing leader is a problem for a shard or required election, while candidates wait, and for an hour after a lease has expired.
+  // So is a lease that its leader has not restored in a hold-off.
   // An election that its leader has resigned, and that has no candidates, is merely unused.
   lacksLeader(election) {
     if (this.isOverdue(election)) return true;
-    const { leader, group, waitingUntil, changes } = election;
+    const { leader, group, isInterrupted, waitingUntil, changes } = election;
     const last = changes.at(-1);
-    return !leader && (!!group || waitingUntil > Date.now() || (last?.action === 'expired' && last.time > this.now() - HOUR));
+    return !leader && ((!!group && !group.isStopped) || !!isInterrupted || waitingUntil > Date.now() || (last?.action === 'expired' && last.time > this.now() - HOUR));
   }
 
   // A job has no leader between its runs, which is not a vacancy.
@@ -193,7 +223,7 @@ export class Elections {
 
   active() {
     regroup(this);
-    return [...this.all.values()].filter((election) => !this.idle(election) && !election.unlisted);
+    return [...this.all.values()].filter((election) => !this.idle(election) && !election.unlisted && (!election.isDenied || election.group));
   }
 
   paused(elections = this.active()) {
@@ -206,8 +236,10 @@ export class Elections {
   }
 
   // A snapshot omits a lease that has ended. Only the history shows whether it expired, which lacksLeader() depends on.
-  vanished() {
-    return [...this.all.values()].filter(({ hasVanished, leader }) => hasVanished && !leader);
+  // No event reports that a leader has restored its lease in a hold-off.
+  unconfirmed() {
+    return [...this.all.values()].filter((e) => !e.isDenied && (e.isDoubted || (!e.leader && (e.hasVanished || e.isInterrupted))))
+      .sort((a, b) => this.isUnknown(b) - this.isUnknown(a) || (a.asked || 0) - (b.asked || 0));
   }
 
   // A group replaces its shards, at the position of the first one.
@@ -244,7 +276,7 @@ export class Elections {
   // Those to show, in order.
   list({ search = '', kind = '', order = 'name' }) {
     const matches = matcher(search);
-    const details = (e) => [leaderLabel(e.leader), e.leader && e.metadata, this.block(e), this.warning(e),
+    const details = (e) => [leaderLabel(this.leaderOf(e)), e.leader && e.metadata, this.block(e), this.warning(e),
       ...(e.group?.members.map(({ name }) => name) ?? [])];
     const found = this.active().filter((e) => (!kind || e.kind === kind) && matches(e, () => details(e)));
     const byName = (a, b) => (a.key < b.key ? -1 : 1);

@@ -3,6 +3,7 @@ import { clock, h, pauseHost, span } from './dom.js';
 
 const FAILURES = { failed: 'Failed', timeout: 'Timed out', aborted: 'Aborted', lost: 'Lost without a result' };
 const RESULTS = { s: 'succeeded', r: 'succeeded after a retry', f: 'failed' };
+const CURRENT_MS = 8e3; // The jobs are listed every 5 s.
 
 const time = (text) => Date.parse(text) || 0;
 const distance = (at, now) => span(Math.max(1e3, Math.abs(at - now)));
@@ -11,6 +12,12 @@ const where = ({ host }) => (host ? ` on ${host}` : '');
 const quiet = (text) => h('span', { className: 'quiet' }, text);
 const withNote = (content, note) => h('div', {}, content, note ? h('div', { className: 'note' }, note) : '');
 const hasRun = (job) => Boolean(job.last_attempt?.result || job.last_success?.at);
+
+/**
+ * Returns the age of a listing, such as "20 s ago", or '' if it is as recent as usual.
+ * @param {number} listedAt A time of performance.now(), or 0 if there has been no listing.
+ */
+export const listingAge = (listedAt) => (listedAt && performance.now() - listedAt > CURRENT_MS ? relative(listedAt, performance.now()) : '');
 
 export const isTroubled = ({ state }) => state === 'failed' || state === 'overdue';
 

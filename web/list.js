@@ -18,8 +18,9 @@ export class List {
   asking = 0;
   shown = PAGE;
 
-  constructor(elections) {
+  constructor(elections, startOver) {
     this.elections = elections;
+    this.startOver = startOver;
     this.sight = new IntersectionObserver((entries) => {
       for (const entry of entries) {
         if (entry.isIntersecting) this.visible.add(entry.target.election);
@@ -73,21 +74,22 @@ export class List {
     by('try').hidden = !this.elections.isStoreEmpty();
     by('demo').hidden = by('require-hint').hidden = total > 0;
     say(by('empty'), total ? 'No elections match the filter.'
-      : this.elections.jobs.size ? 'No elections other than the idle jobs.' : 'No elections yet.');
+      : this.elections.jobs.size ? 'No elections other than the idle jobs.' : 'No elections to show.');
     by('table').hidden = found.length === 0;
     this.kinds();
     this.tick();
   }
 
   name(row) {
-    const { leader } = row.election;
+    const leader = this.elections.leaderOf(row.election);
+    const label = this.elections.isUnknown(row.election) ? 'Checking' : leaderLabel(leader);
     const metadata = (leader && row.election.metadata) || '';
     const block = this.elections.block(row.election);
     row.classList.toggle('vacant', this.elections.lacksLeader(row.election));
     const warning = this.elections.warning(row.election);
-    if (row.leader === leader && row.metadata === metadata && row.block === block && row.warning === warning) return;
-    Object.assign(row, { leader, metadata, block, warning });
-    patch(row.cells[1], dot(leader), h('span', {}, leaderLabel(leader)),
+    if (row.leader === leader && row.label === label && row.metadata === metadata && row.block === block && row.warning === warning) return;
+    Object.assign(row, { leader, label, metadata, block, warning });
+    patch(row.cells[1], dot(leader), h('span', {}, label),
       metadata && h('span', { className: 'metadata', 'data-key': 'metadata', title: metadata }, metadata), block && h('span', { className: 'blocked' }, block),
       warning && h('span', { className: 'blocked bad' }, warning));
   }
@@ -113,11 +115,12 @@ export class List {
       if (!row || row.view) continue;
       this.name(row);
       const left = election.ends - now;
-      row.left.hidden = !election.ends;
+      const isHeldOff = this.elections.leaderOf(election) !== election.leader;
+      row.left.hidden = !election.ends || isHeldOff;
       // A countdown that reaches zero proves nothing: the lease may have been renewed since it was read.
       say(row.time, left > 0 ? seconds(left) : 'Checking');
       row.fill.style.width = `${Math.max(0, Math.min(100, (100 * left) / (election.term || left)))}%`;
-      say(row.cells[3], election.since ? (election.leader ? '' : 'vacant for ') + span(Math.max(1e3, now - election.since)) : '');
+      say(row.cells[3], election.since && !isHeldOff ? (election.leader ? '' : 'vacant for ') + span(Math.max(1e3, now - election.since)) : '');
       const version = `${election.changes.at(-1)?.time} ${Math.floor(now / (minutes * 1e3))} ${election.leader}`;
       if (row.bar !== version) {
         row.bar = version;
@@ -132,18 +135,18 @@ export class List {
   // Asks for the rows in sight: once for all there is, then for what is left of the term. A vacant election is
   // read again, because a block begins and ends without an event.
   // A shard is read only for its history, and again if changes were missed.
-  // Only the timer passes `withVanished`, so that many ended leases cannot use up the agent's rate limit.
-  async refresh(withVanished = false) {
+  // Only the timer passes `withUnconfirmed`, so that many ended leases cannot use up the agent's rate limit.
+  async refresh(withUnconfirmed = false) {
     const now = this.elections.now();
-    const unread = ({ shards, members }) => shards.filter((shard) => !shard.hasHistory && (shard.leader || shard.changes.length || !members.length));
+    const unread = ({ shards, members, isStopped }) => shards.filter((shard) => !isStopped && !shard.hasHistory && (shard.leader || shard.changes.length || !members.length));
     const paused = this.elections.longestPaused(); // The summary shows its age, even if its row is out of sight.
     const inSight = [...this.visible].flatMap((e) => (e.shards ? unread(e) : e));
-    const vanished = withVanished ? this.elections.vanished().sort((a, b) => (a.asked || 0) - (b.asked || 0)) : [];
-    for (const election of [...(paused && !paused.read ? [paused] : []), ...vanished, ...inSight]) {
+    const unconfirmed = withUnconfirmed ? this.elections.unconfirmed() : [];
+    for (const election of [...(paused && !paused.read ? [paused] : []), ...unconfirmed, ...inSight]) {
       if (this.asking >= AT_ONCE) return;
       const pause = election.read ? Math.max(PAUSE, Math.min(10e3, election.leader ? election.term / 4 : Infinity)) : PAUSE;
       const due = now - (election.asked || 0) > pause;
-      if (election.busy || !reachable(election.name) || !due) continue;
+      if (election.busy || election.isDenied || !reachable(election.name) || !due) continue;
       election.busy = true;
       this.asking++;
       this.ask(election).finally(() => {
@@ -157,7 +160,7 @@ export class List {
 
   async ask(election) {
     try {
-      if (!election.read || !election.leader || election.group) {
+      if (!election.read || !election.leader || election.group || election.isDoubted || this.elections.isHoldingOff) {
         await this.elections.read(readElection(election.kind, election.name));
         return;
       }
@@ -166,7 +169,18 @@ export class List {
       election.metadata = answer.metadata;
       this.elections.left(election, answer.expires_in);
     } catch (error) {
-      if (error.code === 'NOT_FOUND') Object.assign(election, { read: true, hasHistory: true, hasVanished: false, blocked: '' }); // nothing is known of it any more
+      if (error.code === 'NOT_FOUND') { // nothing is known of it any more
+        Object.assign(election, { read: true, hasHistory: true, hasVanished: false, isDoubted: false, isInterrupted: false, blocked: '' });
+      }
+      if (error.code === 'UNAVAILABLE') election.read = false; // GetLeader fails in a hold-off, which GetElection describes.
+      if (error.code === 'DENIED') this.deny(election);
     }
+  }
+
+  // If a snapshot has dropped the election, the caller's permissions have changed. That can affect any number of others.
+  deny(election) {
+    election.isDenied = true;
+    if (election.taken && election.seen !== this.elections.generation && this.elections.all.get(election.key) === election) this.startOver();
+    else this.draw();
   }
 }

@@ -1,19 +1,23 @@
 import { election as readElection, json, metrics, signedIn } from './api.js';
 import { by, clock, h, pauseHost, say, span } from './dom.js';
 import { Elections } from './elections.js';
-import { isTroubled } from './job.js';
+import { findCheckpointed, groupKey, isHeldOff, keepGroup, readCheckpoints } from './groups.js';
+import { HoldOffs, readGroupHoldOffs } from './hold_offs.js';
+import { isTroubled, listingAge } from './job.js';
 import { Jobs } from './jobs.js';
 import { List } from './list.js';
 import { One } from './one.js';
 import { patch } from './patch.js';
-import { groupKey, isHeldOff, keepGroup, readCheckpoints, readHoldOffs } from './shards.js';
+import { Rates, sum } from './rates.js';
 import { accepted, refused } from './signin.js';
 import { Stream } from './stream.js';
 
 const elections = new Elections();
-const list = new List(elections);
-const one = new One(elections);
+const list = new List(elections, startOver);
 const jobs = new Jobs(elections, () => { if (live) draw(); });
+const one = new One(elections, jobs.firstListing);
+const holdOffs = new HoldOffs(elections);
+const rates = new Rates();
 
 // --- connection state ---
 
@@ -24,7 +28,7 @@ let standby = false;
 let isMonitor = false;
 let storeId = '';
 
-const FAILURES = { UNAVAILABLE: 'Store unavailable', UNAUTHENTICATED: 'Not signed in', PERMISSION_DENIED: 'Permission denied' };
+const FAILURES = { UNAVAILABLE: 'Store unavailable', UNAUTHENTICATED: 'Not signed in', DENIED: 'Permission denied' };
 
 function touch() {
   let state = live ? 'Live' : 'Connecting';
@@ -78,18 +82,26 @@ function interrupt(error) {
   touch();
   if (!error) return;
   refused(error);
+  holdOffs.isSuspected ||= error.code === 'UNAVAILABLE';
   one.disconnect();
   figures({ time: Date.now(), found: new Map() });
   look();
+}
+
+// Discards everything that is known, and reads a new snapshot.
+function startOver() {
+  elections.clear();
+  stoppedGroupsDueAt = 0;
+  list.draw();
+  jobs.draw();
+  interrupt(null);
+  stream.restart();
 }
 
 const stream = new Stream({ begin: () => elections.begin(), take, interrupt, alive: () => { if (live) updated = Date.now(); } });
 
 // --- the agent and its store ---
 
-let before = null;
-const sum = (samples = [], wanted = {}) => samples.reduce((total, { labels, value }) =>
-  total + (Object.entries(wanted).every(([key, is]) => labels[key] === is) ? value : 0), 0);
 const short = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 3, notation: 'compact' });
 
 function figure(name, value, title = '', isProblem = false) {
@@ -105,6 +117,8 @@ function summary() {
   const longest = since < Infinity ? span(Math.max(1e3, elections.now() - since)) : 'Unknown';
   const troubled = [...elections.jobs.values()].filter(isTroubled).length;
   const failing = active.filter((e) => elections.keepsFailing(e));
+  const stopped = [...elections.groups.values()].filter(({ isStopped }) => isStopped);
+  const jobsAge = listingAge(elections.jobsListedAt);
   const paused = elections.paused(active);
   const pausedSince = elections.longestPaused()?.since;
   patch(by('figures'),
@@ -115,21 +129,23 @@ function summary() {
       'Vacant shards and required elections, and elections with an expired lease or waiting candidates', live && vacant.length > 0),
     ...(live && vacant.length ? [figure('Time without leader', longest, 'The longest current vacancy', true)] : []),
     ...(live && failing.length ? [figure('Failing work', short.format(failing.length), failing.map((e) => e.key).join(', '), true)] : []),
-    ...(elections.jobs.size ? [figure('Failed or overdue jobs', live ? short.format(troubled) : 'Unknown', '', live && troubled > 0)] : []),
+    ...(live && stopped.length ? [figure('Stopped groups', short.format(stopped.length), stopped.map(({ name }) => name).join(', '))] : []),
+    ...(elections.jobs.size ? [figure('Failed or overdue jobs', live ? short.format(troubled) + (jobsAge && ` (${jobsAge})`) : 'Unknown', '', live && troubled > 0)] : []),
     ...load);
 }
 
 function figures(now) {
-  const seconds = before?.found.size ? (now.time - before.time) / 1e3 : 0;
-  const rate = (name, wanted) => (seconds ? Math.max(0, sum(now.found.get(name), wanted) - sum(before.found.get(name), wanted)) / seconds : null);
+  const rate = rates.take(now);
   const of = 'election_agent_';
   const requests = rate(`${of}request_duration_seconds_count`);
   const streams = now.found.get(`${of}streams`);
   if (now.found.size) isMonitor = sum(now.found.get(`${of}monitor`)) > 0;
   document.body.classList.toggle('monitor', isMonitor);
+  elections.isHoldingOff = sum(now.found.get(`${of}store_wait_seconds`)) > 0;
+  const where = rates.hasSeveralAgents ? ' at one agent' : '';
   load = now.found.size && !isMonitor ? [
-    figure('Requests', requests === null ? '…' : `${short.format(requests)}/s`),
-    figure('Connections', `${short.format(sum(now.found.get(`${of}connections`)))} · ${short.format(sum(streams))} streaming`,
+    figure(`Requests${where}`, requests === null ? '…' : `${short.format(requests)}/s`),
+    figure(`Connections${where}`, `${short.format(sum(now.found.get(`${of}connections`)))} · ${short.format(sum(streams))} streaming`,
       `${sum(streams, { type: 'hold' })} Hold and ${sum(streams, { type: 'observe' })} Observe streams`)] : [];
   const required = (now.found.get(`${of}has_leader`) || []).filter(({ value }) => !value);
   for (const { labels, value } of [...required, ...(now.found.get(`${of}leaderless_seconds`) || [])]) {
@@ -173,31 +189,47 @@ let isCheckingGroups = false;
 async function checkGroups() {
   if (isCheckingGroups) return;
   isCheckingGroups = true;
+  await holdOffs.check().then(draw, () => { /* retried with the next check */ });
   for (const group of [...elections.groups.values()]) {
     try {
-      if (group.hasVacancy || list.visible.has(group) || group.shards.some(isHeldOff)) await readHoldOffs(group);
+      const mayBeHeldOff = group.hasVacancy || elections.isHoldingOff || list.visible.has(group) || group.shards.some(isHeldOff);
+      if (mayBeHeldOff && !group.isStopped) await readGroupHoldOffs(group);
       if (group.isOpen && list.visible.has(group)) await readCheckpoints(group);
       draw();
     } catch {
+      draw();
       await new Promise((resolve) => { setTimeout(resolve, 1e3); });
     }
   }
   isCheckingGroups = false;
 }
 
+let stoppedGroupsDueAt = 0;
+
+// This lists every checkpoint, so it takes at most 1% of the time. The jobs come first, because their records are checkpoints too.
+async function checkStoppedGroups() {
+  if (performance.now() < stoppedGroupsDueAt) return;
+  stoppedGroupsDueAt = Infinity;
+  await jobs.firstListing;
+  const began = performance.now();
+  const pause = await findCheckpointed(elections).then(() => Math.max(60e3, 100 * (performance.now() - began)), () => 30e3);
+  if (stoppedGroupsDueAt === Infinity) stoppedGroupsDueAt = performance.now() + pause;
+  draw();
+}
+
 async function look() {
   if (live) {
     checkStatus();
     jobs.refresh();
+    jobs.draw();
     checkGroups();
+    checkStoppedGroups();
   }
   let found = new Map();
   try {
     found = await metrics();
   } catch { /* they may be switched off */ }
-  const now = { time: Date.now(), found };
-  figures(now);
-  before = now;
+  figures({ time: Date.now(), found });
 }
 
 // Detects a hung agent sooner than the stream's timeout does.
@@ -208,12 +240,7 @@ async function checkStatus() {
     standby = status.state === 'standby';
     say(by('store-id'), status.store_id ? `ID ${status.store_id}` : '');
     if (status.store_id) by('store').hidden = false;
-    if (status.store_id && storeId && status.store_id !== storeId) {
-      elections.clear();
-      list.draw();
-      interrupt(null);
-      stream.restart();
-    }
+    if (status.store_id && storeId && status.store_id !== storeId) startOver();
     storeId = status.store_id || storeId;
   } catch (error) {
     if (error.name === 'TimeoutError') checked.abort(new Error('the agent is not responding'));
@@ -225,6 +252,7 @@ setInterval(() => {
   touch();
   if (document.hidden) return;
   list.tick();
+  jobs.drawAge();
   summary();
   if (live) list.refresh(true);
 }, 1e3);

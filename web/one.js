@@ -1,8 +1,8 @@
 // The dialog with the details of one election.
 import { Actions } from './actions.js';
-import { checkpoint as readCheckpoint, election as readElection } from './api.js';
+import { checkpoint as readCheckpoint, election as readElection, reachable } from './api.js';
 import { by, clock, dot, h, leaderLabel, pauseHost, reignBar, span } from './dom.js';
-import { jobDetails } from './job.js';
+import { jobDetails, listingAge } from './job.js';
 import { patch } from './patch.js';
 import { refused } from './signin.js';
 
@@ -17,6 +17,7 @@ const BLOCKS = {
 };
 
 const CHECKPOINT_MS = 5e3;
+const JOBS_WAIT_MS = 2e3;
 
 const fact = (term, ...text) => h('div', { 'data-key': term }, h('dt', {}, term), h('dd', {}, ...text));
 
@@ -28,8 +29,10 @@ export class One {
   checkpointDueAt = 0;
   forms = new Map(); // the Actions of each election that has been opened
 
-  constructor(elections) {
+  constructor(elections, jobsAreListed) {
     this.elections = elections;
+    // A job would first appear as an election without a leader. A slow listing must not delay the others for long.
+    this.jobsAreKnown = Promise.race([jobsAreListed, new Promise((resolve) => { setTimeout(resolve, JOBS_WAIT_MS); })]);
     this.dialog = by('one');
     this.dialog.addEventListener('close', () => {
       this.name = '';
@@ -39,6 +42,9 @@ export class One {
     this.dialog.addEventListener('mousedown', ({ target, clientX: x, clientY: y }) => {
       const { left, right, top, bottom } = this.dialog.getBoundingClientRect();
       if (target === this.dialog && (x < left || x > right || y < top || y > bottom)) this.dialog.close();
+    });
+    this.dialog.addEventListener('click', ({ target }) => {
+      if (target.matches('.candidates button')) this.actions.choose(target.value);
     });
     addEventListener('hashchange', () => this.follow());
   }
@@ -59,7 +65,7 @@ export class One {
 
   frame() {
     const key = `${this.kind}/${this.name}`;
-    if (!this.forms.has(key)) this.forms.set(key, new Actions({ kind: this.kind, name: this.name, term: 0 }, () => this.refresh()));
+    if (!this.forms.has(key)) this.forms.set(key, new Actions({ kind: this.kind, name: this.name }, () => this.refresh()));
     this.actions = this.forms.get(key);
     this.checkpointDueAt = 0;
     const part = (id, ...inside) => (this[id] = h('div', { className: id }, ...inside));
@@ -71,26 +77,28 @@ export class One {
   }
 
   async refresh() {
-    if (!this.name || this.busy) return;
+    if (!reachable(this.name)) this.clear('A browser cannot request an election of this name. Use electctl elect info.');
+    if (!this.name || !reachable(this.name) || this.busy) return;
     this.busy = true;
     const { kind, name } = this;
     const isShown = () => this.kind === kind && this.name === name;
-    const isJob = this.elections.jobs.has(`${kind}/${name}`); // Its checkpoint is the record that showJob() displays.
+    const isJob = () => this.elections.jobs.has(`${kind}/${name}`); // Its checkpoint is the record that showJob() displays.
     try {
       const info = await this.elections.read(readElection(kind, name));
+      await this.jobsAreKnown;
       if (isShown()) this.show(info);
     } catch (error) {
-      const absent = isJob ? 'The job is not running.' : 'Election not found.';
+      const absent = isJob() ? 'The job is not running.' : 'Election not found.';
       if (isShown()) this.clear(error.code === 'NOT_FOUND' ? absent : `Leader unknown: ${error.message}`);
       refused(error);
     }
     // The checkpoint is read last and less often, so that a small rate limit is left to the election.
-    const isDue = isShown() && !isJob && performance.now() >= this.checkpointDueAt;
+    const isDue = isShown() && !isJob() && performance.now() >= this.checkpointDueAt;
     const stored = isDue ? await readCheckpoint(kind, name).catch((error) => ({ error })) : {};
     this.busy = false;
     if (!isShown()) return;
     if (isDue) this.checkpointDueAt = performance.now() + CHECKPOINT_MS;
-    if (isDue || isJob) this.showCheckpoint(stored);
+    if (isDue || isJob()) this.showCheckpoint(stored);
     this.showJob();
   }
 
@@ -101,7 +109,8 @@ export class One {
 
   showJob() {
     const job = this.elections.jobs.get(`${this.kind}/${this.name}`);
-    patch(this.job, job ? h('dl', { className: 'figures' },
+    const age = listingAge(this.elections.jobsListedAt);
+    patch(this.job, job ? h('dl', { className: 'figures' }, age && fact('Listed', age),
       ...jobDetails(job, this.elections.now()).map(([title, content]) => fact(title, content))) : '');
   }
 
@@ -147,9 +156,10 @@ export class One {
     else this.actions.show(info, now);
     // The response lists the most recently seen first, which would reorder the rows at every read.
     const candidates = [...info.candidates].sort((a, b) => b.leading - a.leading || a.priority - b.priority || (a.name < b.name ? -1 : 1));
+    const label = ({ name, leading }) => (leading || this.actions.form.hidden ? name : h('button', { type: 'button', value: name, title: 'Select for a handover' }, name));
     patch(this.candidates, candidates.length ? h('table', {},
       h('thead', {}, h('tr', {}, ...['Name', 'Priority', 'Last seen'].map((title) => h('th', { scope: 'col' }, title)))),
-      h('tbody', {}, ...candidates.map((c) => h('tr', { 'data-key': c.name }, h('th', { scope: 'row' }, dot(c.name), c.name, c.leading ? h('small', {}, 'leader') : ''),
+      h('tbody', {}, ...candidates.map((c) => h('tr', { 'data-key': c.name }, h('th', { scope: 'row' }, dot(c.name), label(c), c.leading ? h('small', {}, 'leader') : ''),
         h('td', {}, `${c.priority}`), h('td', {}, `${span(Math.max(0, now - Date.parse(c.last_seen)))} ago`))))) : h('p', { className: 'quiet' }, 'No candidates seen recently.'));
     patch(this.events, h('ol', {}, ...[...info.events].reverse().map((event) => h('li', { 'data-key': `${event.token} ${event.action}` },
       h('time', { dateTime: event.at }, clock(Date.parse(event.at))), ' ', dot(event.leader), h('b', {}, event.leader), ` ${WORDS[event.action] || event.action}`,

@@ -8,6 +8,7 @@ const INVALID_TOKEN = `${2 ** 53}`;
 
 /**
  * @typedef {{kind: string, name: string}} Election
+ * @typedef {Election & {term: number, hasDefaultDrain: boolean}} Target
  * @typedef {{leader: string, token: string, expires_in?: number}} Lease
  * @typedef {{mayChange: boolean, mayStepDown: boolean, dependsOnLeader: boolean, denied: Refused | null}} Permissions
  * @typedef {{text: string, warning?: string}} Result
@@ -65,13 +66,25 @@ async function drainWarning({ kind, name }, before, after) {
 const overlapWarning = (leader) => `${leader} was not asked to stop, so its work may still be running.`;
 
 /**
+ * Sends a handover. The default drain is shortened if lease.max_term excludes it.
+ * @type {(election: Target, body: Handover, wait: number) => Promise<{token: string}>}
+ */
+function sendHandover(election, body, wait) {
+  return send(election, 'PUT', body, wait).catch((/** @type {Refused} */ error) => {
+    const limit = error.status === 400 && election.hasDefaultDrain && /^drain: must be between 0 and (\d+) /.exec(error.message);
+    if (!limit) throw error;
+    return send(election, 'PUT', { ...body, drain: Number(limit[1]) }, wait);
+  });
+}
+
+/**
  * Sends a handover, and returns a warning if the work of the previous leader may still be running.
- * @type {(election: Election & {term: number}, before: Lease, body: Handover) => Promise<string>}
+ * @type {(election: Target, before: Lease, body: Handover) => Promise<string>}
  */
 async function transfer(election, before, body) {
   // The drain begins at the leader's next renewal, and can last until its lease expires.
   const wait = body.drain && body.drain + Math.max(election.term, Number(before.expires_in) || 0);
-  const after = await send(election, 'PUT', body, wait).catch((/** @type {Refused} */ error) => {
+  const after = await sendHandover(election, body, wait).catch((/** @type {Refused} */ error) => {
     // The agent completes a handover even if the connection is lost or a proxy times out.
     throw Object.assign(error, { mayComplete: !(error instanceof Refused && (error.code || error.status < 500)) });
   });
@@ -79,7 +92,7 @@ async function transfer(election, before, body) {
   return body.drain ? drainWarning(election, before, after) : overlapWarning(before.leader);
 }
 
-/** @type {(election: Election & {term: number}, body: Handover) => Promise<Result>} */
+/** @type {(election: Target, body: Handover) => Promise<Result>} */
 export async function handOver(election, body) {
   const before = await send(election, 'GET').catch(allowNoLeader);
   return { text: `Handed over to ${body.leader}.`, warning: await transfer(election, before, body) };
@@ -103,7 +116,7 @@ async function recoverStepDown(election, from, error) {
 
 /**
  * Hands the lease to a placeholder, which then resigns. The agents leave the vacancy to another replica.
- * @type {(election: Election & {term: number}, from: string, drain: number) => Promise<Result>}
+ * @type {(election: Target, from: string, drain: number) => Promise<Result>}
  */
 async function passThroughPlaceholder(election, from, drain) {
   const before = await send(election, 'GET');

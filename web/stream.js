@@ -4,7 +4,7 @@
 // The others read a snapshot every few seconds while they are visible.
 import { events } from './api.js';
 
-const PATH = 'elections/*/events?include_vacant=true';
+const PATH = 'elections/*/events?include_vacant=true&include_expired=true';
 const STREAMS_MAX = 3;
 const NAVIGATION = /** @type {PerformanceNavigationTiming} */ (performance.getEntriesByType('navigation')[0]);
 const IS_MULTIPLEXED = /^h[23]/.test(NAVIGATION?.nextHopProtocol);

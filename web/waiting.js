@@ -22,6 +22,8 @@ export class Waiting {
   sightings = new Map();
   /** @type {Map<string, number>} */
   unconfirmed = new Map(); // The age of the only sighting of each candidate that may be waiting at another agent.
+  /** @type {string[]} */
+  possible = []; // The waiting and the unconfirmed candidates.
   readAt = 0;
 
   /**
@@ -46,6 +48,7 @@ export class Waiting {
       if (now - seen <= FRESH_MS + 2 * interval) waiting.push(name);
       else if (!interval) this.unconfirmed.set(name, now - seen);
     }
+    this.possible = [...waiting, ...this.unconfirmed.keys()];
     return waiting.sort();
   }
 }

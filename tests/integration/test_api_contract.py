@@ -150,7 +150,9 @@ def test_a_snapshot_can_include_leaderless_elections_with_waiting_candidates(age
         for target, expected in {"*/events": ["leads led node-1"],
                                  "*/events?include_vacant=true": ["leads led node-1", "vacant locked"],
                                  "default/events?include_vacant=true&prefix=le": ["leads led node-1"],
-                                 "other/events?include_vacant=true": []}.items():
+                                 "*/events?include_expired=true": ["leads led node-1", "expired locked node-1"],
+                                 "default/events?include_expired=true&prefix=le": ["leads led node-1"],
+                                 "other/events?include_vacant=true&include_expired=true": []}.items():
             with Events(agent, "/elections/" + target) as events:
                 events.wait(*expected, "complete")
 

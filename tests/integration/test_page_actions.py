@@ -7,7 +7,7 @@ from harness.agent import free_port, wait_for
 from harness.browser import BACKSPACE, ENTER, ESCAPE, Page, chromium  # noqa: F401
 from harness.callers import Callers
 from harness.events import Events
-from harness.page_site import TERM_MS, campaign, leader, stop_when_drained, store, waiting  # noqa: F401
+from harness.page_site import TERM_MS, campaign, intercept, leader, stop_when_drained, store, waiting  # noqa: F401
 
 pytestmark = [pytest.mark.thorough, pytest.mark.xdist_group("page")]
 ALL = ["Hand over", "Step down", "Force resign"]
@@ -26,16 +26,6 @@ def suggestions(page):
 
 def hand_over(page, name):
     page.all("#one [name=to]")[0].send_keys(name, ENTER)
-
-
-def intercept(page, script):
-    """Runs `script` before each request of the page, with `url`, `method` and `body`. It may return a response."""
-    page.driver.execute_script("""const real = fetch;
-        window.fetch = async (url, options) => {
-            const { method } = options, body = JSON.parse(options.body ?? 'null');
-            %s
-            return real(url, options);
-        };""" % script)
 
 
 def test_step_down_skips_a_stopped_replica(store, chromium):  # noqa: F811
@@ -281,18 +271,15 @@ def test_the_placeholder_resigns_after_a_lost_response(agent, chromium, has_comp
     assert f"{PLACEHOLDER} {'has resigned' if has_completed else 'becomes the leader'}" in result
 
 
-@pytest.mark.parametrize("limit, term", [({"LEASE_MIN_TERM": "15s"}, 60000), ({"LEASE_MAX_TERM": "8s"}, 8000)])
-def test_a_step_down_works_if_the_term_of_the_placeholder_is_not_allowed(agents, chromium, limit, term):  # noqa: F811
-    agent = agents(**limit).start()
-    with Events(agent, f"/election/default/job/hold?candidate=ann&term={term}", "-X", "POST"):
-        wait_for(lambda: leader(agent) == "ann", "the leader")
+def test_a_candidate_is_selected_by_a_click_and_a_typed_name_is_trimmed(agent, chromium):  # noqa: F811
+    campaign(agent, "job", "ann")
+    with waiting(agent, "bob"):
         page = open_job(chromium, agent)
-        page.all("#one [name=wait]")[0].send_keys(BACKSPACE, BACKSPACE, "8")
-        page.press("Step down")
-        page.confirm()
-        wait_for(lambda: agent.json("PATCH", "/election/job", {"leader": "ann", "term": term})[0] == 409, "the drain")
-        agent.json("DELETE", "/election/job", {"leader": "ann"})
-        page.reports("ann has stepped down.")
+        page.until(lambda: page.all(".candidates button"), "the candidate")[0].click()
+        assert page.all("#one [name=to]")[0].get_attribute("value") == "bob"
+        hand_over(page, " ")
+        stop_when_drained(agent, "ann")
+        page.reports("Handed over to bob.")
 
 
 def reopen(page):

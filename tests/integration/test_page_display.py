@@ -153,6 +153,14 @@ def test_a_link_may_have_a_plain_slash(agent, chromium):  # noqa: F811
     page.until(lambda: "ann" in page.text("#one .now"), "the election")
 
 
+def test_unusual_names_have_a_visible_link_and_an_explanation(agent, chromium):  # noqa: F811
+    for name in "%20", "%2E%2E":
+        assert campaign(agent, f"default/{name}", "ann")["elected"]
+    page = Page(chromium, agent.url + "/#default/..")
+    page.shows(**{'" "': "ann", "..": "ann"})
+    assert "Use electctl elect info" in page.text("#one .now")
+
+
 def test_only_a_click_outside_closes_the_dialog(agent, chromium):  # noqa: F811
     campaign(agent, "job", "ann")
     page = Page(chromium, agent.url + "/#default/job")

@@ -7,7 +7,7 @@ WEB = pathlib.Path(__file__).parents[2] / "web"
 def test_the_page_is_small_whole_and_cached_by_content(agents):
     agent = agents().start()
     files = sorted(WEB.iterdir())
-    assert sum(file.stat().st_size for file in files) < 112 * 1024
+    assert sum(file.stat().st_size for file in files) < 128 * 1024
     for file in files:
         path = "/" if file.name == "index.html" else f"/web/{file.name}"
         status, headers, body = agent.http("GET", path)

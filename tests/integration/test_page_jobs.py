@@ -125,3 +125,19 @@ def test_a_repeated_page_fails_the_list(agent, chromium):  # noqa: F811
         window.fetch = (url, options) => send(url.pathname === '/jobs' ? '/jobs?page_size=1' : url, options);""")
     store_job(agent, "third", recovered())
     page.until(lambda: "the same page arrived twice" in page.all("#jobs-failure")[0].text, "the error")
+
+
+def test_a_link_to_a_job_never_shows_its_record(agent, chromium, request):  # noqa: F811
+    store_job(agent, "backup", recovered())
+    script = chromium.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": """
+        const real = fetch;
+        window.fetch = async (url, options) => {
+            if (url.pathname === '/jobs') await new Promise((resolve) => setTimeout(resolve, 300));
+            return real(url, options);
+        };
+        window.shown = '';
+        new MutationObserver(() => { shown += document.getElementById('one')?.textContent; }).observe(document, { subtree: true, childList: true });"""})
+    request.addfinalizer(lambda: chromium.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", script))
+    page = Page(chromium, agent.url + "/#default/backup")
+    page.until(lambda: "Next run" in page.text("#one .job"), "the job")
+    assert not re.search("No leader|invoked_at", chromium.execute_script("return shown"))

@@ -10,7 +10,7 @@
  * Each group has a queue of unsent changes. An observer gets its snapshot only when that queue is empty. The
  * observer therefore receives every change that is newer than the snapshot, and no older change.
  *
- * One lock protects the topics and queues. observe_event() skips the lock while there are no topics.
+ * One lock protects the topics, queues and expiries. observe_event() skips the lock if it can change none.
  */
 #pragma once
 
@@ -19,6 +19,7 @@
 #include <uv.h>
 
 #include "api/observe/change.h"
+#include "api/observe/expiries.h"
 #include "api/observe/leader_cache.h"
 #include "api/observe/observe.h"
 #include "base/list.h"
@@ -96,6 +97,7 @@ struct observer {
     struct change_id last;
     uint64_t cursor; /* Position in the leader cache while a snapshot is being sent. */
     bool include_vacant;
+    bool include_expired;
     bool filtered; /* True if the caller lacks permission for some elections, so each event is checked. */
     bool lagged;   /* The observer's next snapshot must begin with `lagged`. */
     /*
@@ -150,6 +152,8 @@ struct observe {
      */
     struct observe_change *recent[RECENT_CHANGES];
     struct ended_lease ended[ENDED_LEASES];
+    struct expiries expiries;
+    atomic_bool has_expiries; /* May be read without the lock. */
     struct loop_timer outage; /* Ends the streams if a store outage lasts too long. Runs on worker 0. */
     bool store_down;
     /* True if store events were lost. All topics are then read again once the store is available. */

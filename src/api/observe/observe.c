@@ -70,6 +70,7 @@ void observe_elections(struct api_call *call)
     struct observer *observer = arena_zalloc(call->arena, sizeof *observer);
     observer->call = call;
     observer->include_vacant = in->include_vacant;
+    observer->include_expired = in->include_expired;
     observer->prefix = str_of(in->prefix);
     if (!change_id_parse(str_of(in->last_event_id), &observer->last)) {
         observer->last.number = 0; /* The event ID is missing or malformed, so send a snapshot. */
@@ -152,6 +153,7 @@ struct observe *observe_new(struct api *api)
     observe->api = api;
     observe->outage.fire = on_outage;
     election_map_init(&observe->map, rng_next(rng));
+    expiries_init(&observe->expiries, observe->map.seed);
     /*
      * Start at a random number, so that event IDs from another agent or from before a restart do not match.
      */
@@ -182,6 +184,7 @@ void observe_free(struct observe *observe)
         }
     }
     loop_timer_stop(observe->api->workers[0].loop, &observe->outage);
+    expiries_fini(&observe->expiries);
     election_map_fini(&observe->map);
     uv_mutex_destroy(&observe->lock);
     mem_free(observe);

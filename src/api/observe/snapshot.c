@@ -67,12 +67,33 @@ static void add_leader(void *arg, const struct leader_cache_entry *entry)
                  }));
 }
 
+static bool is_observed_vacancy(const struct observer *observer, struct str kind, struct str election)
+{
+    const struct topic *topic = observer->group->topic;
+    return topic_has(topic, kind, election) && !leader_cache_has_leader(&topic->cache, kind, election) &&
+           subscribers_wants(observer, kind, election);
+}
+
+static void add_expiry(void *arg, const struct election_event *event)
+{
+    const struct snapshot_context *context = arg;
+    if (is_observed_vacancy(context->observer, event->kind, event->election)) {
+        append_event(context->worker, change_new(&(struct change_fields){
+                                          .action = election_action_name(event->action),
+                                          .at = event->at,
+                                          .kind = event->kind,
+                                          .election = event->election,
+                                          .leader = event->leader,
+                                          .token = event->token,
+                                          .id = CHANGE_ID_PARTIAL,
+                                      }));
+    }
+}
+
 static void add_if_vacant(void *arg, struct str kind, struct str election)
 {
     const struct snapshot_context *context = arg;
-    const struct topic *topic = context->observer->group->topic;
-    if (topic_has(topic, kind, election) && !leader_cache_has_leader(&topic->cache, kind, election) &&
-        subscribers_wants(context->observer, kind, election)) {
+    if (is_observed_vacancy(context->observer, kind, election)) {
         append_event(context->worker, change_new(&(struct change_fields){
                                           .action = CHANGE_VACANT,
                                           .at = loop_wall(context->worker->api_worker->loop),
@@ -126,6 +147,10 @@ bool snapshot_step(struct observe_worker *worker, const struct topic *topic, str
          buckets++) {
         observer->cursor = leader_cache_scan(&topic->cache, observer->cursor, add_leader, &context);
         if (observer->cursor == 0) {
+            if (!context.is_single_election && observer->include_expired) {
+                expiries_for_each(&worker->observe->expiries, loop_wall(worker->api_worker->loop), add_expiry,
+                                  &context);
+            }
             if (!context.is_single_election && observer->include_vacant) {
                 /*
                  * This takes the scheduler's lock while observe->lock is held. That cannot deadlock, because

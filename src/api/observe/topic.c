@@ -228,11 +228,14 @@ static bool is_late_start(struct observe *observe, const struct election_event *
 void observe_event(struct observe *observe, const struct election_event *event)
 {
     struct observe_change *change = NULL;
-    if (atomic_load_explicit(&observe->topics, memory_order_relaxed) == 0) {
+    bool has_topics = atomic_load_explicit(&observe->topics, memory_order_relaxed) > 0;
+    if (!has_topics && event->action != ACTION_EXPIRED && !atomic_load(&observe->has_expiries)) {
         return;
     }
     lock(observe);
-    if (!is_late_start(observe, event)) {
+    expiries_apply(&observe->expiries, event);
+    atomic_store(&observe->has_expiries, !list_is_empty(&observe->expiries.entries));
+    if (has_topics && !is_late_start(observe, event)) {
         apply_to_topic(observe, event->kind, event->election, event, &change);
         apply_to_topic(observe, event->kind, STR(""), event, &change);
         apply_to_topic(observe, STR(KIND_ANY), STR(""), event, &change);

@@ -33,9 +33,9 @@ def leader(agent, election="job"):
     return agent.json("GET", f"/election/{election}")[1]["leader"]
 
 
-def waiting(agent, candidate):
+def waiting(agent, candidate, priority=1):
     """A Hold stream for the election `job`, which has a leader."""
-    stream = Events(agent, f"/election/default/job/hold?candidate={candidate}&term={TERM_MS}", "-X", "POST")
+    stream = Events(agent, f"/election/default/job/hold?candidate={candidate}&term={TERM_MS}&priority={priority}", "-X", "POST")
     wait_for(lambda: stream.told, f"{candidate} to wait")
     return stream
 
@@ -44,3 +44,13 @@ def stop_when_drained(agent, candidate):
     """Acts as a leader of `job` that renews by request."""
     wait_for(lambda: agent.json("PATCH", "/election/job", {"leader": candidate, "term": TERM_MS})[0] == 409, "the drain")
     assert agent.json("DELETE", "/election/job", {"leader": candidate})[0] == 200
+
+
+def intercept(page, script):
+    """Runs `script` before each request of the page, with `url`, `method` and `body`. It may return a response."""
+    page.driver.execute_script("""const real = fetch;
+        window.fetch = async (url, options) => {
+            const { method } = options, body = JSON.parse(options.body ?? 'null');
+            %s
+            return real(url, options);
+        };""" % script)
