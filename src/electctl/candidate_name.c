@@ -73,6 +73,35 @@ bool candidate_name_is_active(const json_t *info, const char *name, struct wall 
     return false;
 }
 
+static json_int_t priority_of(const json_t *candidate)
+{
+    return json_integer_value(json_object_get(candidate, "priority"));
+}
+
+const char *candidate_name_preferred(const json_t *info, const char *successor, struct wall now)
+{
+    const json_t *best = NULL;
+    const json_t *next = NULL;
+    size_t i;
+    json_t *candidate;
+    json_array_foreach(json_object_get(info, "candidates"), i, candidate)
+    {
+        const char *name = object_text(candidate, "name");
+        if (!is_live(candidate, now) || is_former_leader(info, candidate) ||
+            str_starts(str_of(name), STR("electctl/"))) {
+            continue;
+        }
+        if (best == NULL || priority_of(candidate) < priority_of(best)) {
+            best = candidate;
+        }
+        bool may_succeed = successor != NULL ? strcmp(name, successor) == 0 : !is_leading(candidate);
+        if (may_succeed && (next == NULL || priority_of(candidate) < priority_of(next))) {
+            next = candidate;
+        }
+    }
+    return next != NULL && priority_of(best) < priority_of(next) ? object_text(best, "name") : NULL;
+}
+
 /*
  * True if another process of the same name was seen later. After a restart, the previous process stays listed
  * as live, but it was last seen before its replacement started.

@@ -19,6 +19,12 @@ bool candidate_name_matches(const char *candidate, const char *name);
 bool candidate_name_is_active(const json_t *info, const char *name, struct wall now);
 
 /*
+ * Returns a live candidate in `info` that has a better priority than the candidate `successor`, and can therefore
+ * preempt it, or NULL. If `successor` is NULL, the waiting candidate with the best priority is assumed.
+ */
+const char *candidate_name_preferred(const json_t *info, const char *successor, struct wall now);
+
+/*
  * Resolves `name` against the live candidates in `info`, which is a GetElection response or NULL. If one
  * matches, returns its full name. If several match, prints them and returns NULL. If none matches, returns
  * `name`, and prints a warning if other candidates are waiting. A former leader that has not campaigned again

@@ -90,6 +90,7 @@ electctl_lib = static_library(
     'shard_leases.c',
     'shards.c',
     'standby.c',
+    'stopped_groups.c',
     'watch.c',
   ),
   include_directories: [src_inc, include_directories('../../include')],

@@ -191,7 +191,7 @@ static const char *hint(const struct ctl_response *response)
     return "";
 }
 
-static void describe_failure(const struct ctl_response *response, struct buf *out)
+void output_describe_failure(const struct ctl_response *response, struct buf *out)
 {
     const char *message = response_text(response, "message");
     if (response->err != EA_OK) {
@@ -212,7 +212,7 @@ enum outcome output_failure(const struct ctl_response *response, enum output out
         return outcome;
     }
     struct buf message = BUF_EMPTY;
-    describe_failure(response, &message);
+    output_describe_failure(response, &message);
     if (output != OUTPUT_JSON) {
         (void)fprintf(stderr, "electctl: %.*s\n", STR_ARG(buf_str(&message)));
     } else if (response->json != NULL) {

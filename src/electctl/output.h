@@ -64,6 +64,9 @@ enum outcome output_outcome(const struct ctl_response *response);
  */
 enum outcome output_failure(const struct ctl_response *response, enum output output);
 
+/* Appends the message that output_failure() would print. */
+void output_describe_failure(const struct ctl_response *response, struct buf *out);
+
 /* Like output_failure(), for an error that electctl has detected itself. */
 enum outcome output_error(enum err err, struct str message, enum output output);
 

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "electctl/destination/destination.h"
 #include "electctl/shard_leases.h"
+#include "electctl/stopped_groups.h"
 
 #define SNAPSHOT_TIMEOUT_MS 30000
 
@@ -230,7 +231,7 @@ static enum outcome count_hold_offs(const struct invocation *invocation, json_t 
     return (enum outcome)session_close(&session, outcome);
 }
 
-static void print_groups(const json_t *groups)
+static void print_groups(const json_t *groups, const json_t *stopped)
 {
     struct output_table table = {.columns = 5};
     output_table_add_header(&table, (const char *const[]){"KIND", "GROUP", "MEMBERS", "SHARDS", "VACANT"});
@@ -242,6 +243,14 @@ static void print_groups(const json_t *groups)
         output_table_format(&table, STYLE_PLAIN, "%d", count_of(group, "member_count"));
         output_table_format(&table, STYLE_PLAIN, "%d", count_of(group, "shards"));
         output_table_format(&table, vacant > 0 ? STYLE_BAD : STYLE_PLAIN, "%d", vacant);
+    }
+    for (size_t i = 0; i < json_array_size(stopped); i++) {
+        const json_t *group = json_array_get(stopped, i);
+        output_table_add(&table, STYLE_PLAIN, object_text(group, "kind"));
+        output_table_add(&table, STYLE_PLAIN, object_text(group, "group"));
+        output_table_add(&table, STYLE_PLAIN, "0");
+        output_table_format(&table, STYLE_PLAIN, "%d", count_of(group, "shards"));
+        output_table_format(&table, STYLE_PLAIN, "%d (stopped)", count_of(group, "shards"));
     }
     output_table_print(&table, stdout);
 }
@@ -259,11 +268,15 @@ static enum outcome show(struct group_listing *listing)
     for (size_t i = 0; i < json_array_size(groups); i++) {
         has_vacancy = has_vacancy || count_of(json_array_get(groups, i), "vacant_count") > 0;
     }
+    /* A group that was retired keeps its checkpoints, so a stopped one must not fail a health check. */
+    json_t *stopped = stopped_groups_list(listing->invocation, groups);
     if (listing->invocation->global->output == OUTPUT_JSON) {
-        output_json_new(json_pack("{s:O}", "groups", groups));
+        output_json_new(json_pack("{s:O,s:O*}", "groups", groups, "stopped",
+                                  json_array_size(stopped) > 0 ? stopped : NULL));
     } else {
-        print_groups(groups);
+        print_groups(groups, stopped);
     }
+    json_decref(stopped);
     json_decref(groups);
     return has_vacancy ? OUTCOME_NEGATIVE : OUTCOME_SUCCESS;
 }

@@ -3,5 +3,5 @@
 
 #include "electctl/command.h"
 
-/* Prints one row per group that has a member, and returns the exit status. */
+/* Prints one row per group that has a member or a checkpoint, and returns the exit status. */
 int shard_groups_list(const struct invocation *invocation);

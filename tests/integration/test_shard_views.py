@@ -3,7 +3,8 @@ import re
 
 import pytest
 
-from harness.browser import Page, chromium  # noqa: F401
+from harness.agent import wait_for
+from harness.browser import Page, chromium, red_texts  # noqa: F401
 from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl
 from harness.pairs import postgres_for
 from harness.shards import TERM_MS, Member, settle
@@ -129,6 +130,52 @@ def test_an_open_grid_shows_the_checkpoints(agent, chromium):  # noqa: F811
         assert agent.json("PUT", "/elections/default/orders.1-of-2/checkpoint", {"leader": "ann.x1", "value": value})[0] == 200
         titles = ["Shard 0: ann", f"Shard 1: ann, checkpoint {value}"]
         page.until(lambda titles=titles: [cell.get_attribute("title") for cell in page.all(".shards a")] == titles, "the checkpoint")
+        assert page.text(".checkpoints").split("\n") == ["Shard 0", "No checkpoint", "Shard 1", value]
+
+
+def write_checkpoint(agent, election, resigns=True):
+    campaign(agent, election, "ann")
+    assert agent.json("PUT", f"/elections/default/{election}/checkpoint", {"leader": "ann", "value": "41"})[0] == 200
+    assert not resigns or agent.json("DELETE", f"/election/default/{election}", {"leader": "ann"})[0] == 200
+
+
+def stop_a_group(agent):
+    """Only `stopped` is a stopped group. `orders` runs with another count, and `backup` and `report` are not groups."""
+    for election in "stopped.1-of-2", "stopped.3-of-4", "orders.0-of-3", "backup.0-of-2", "plain":
+        write_checkpoint(agent, election)
+    write_checkpoint(agent, "backup.1-of-2", resigns=False)
+    assert Electctl(agent).run("run", "--once-per", "168h", "report.0-of-2", "--", "true")[0] == YES
+    settle([Member(agent, "ann", shards=1, term=10 * TERM_MS)])
+
+
+@pytest.mark.parametrize("store", ["embedded", "postgres", "redis"])
+def test_electctl_lists_a_stopped_group_without_failing(request, agents, store):
+    url = postgres_for(request).url() if store == "postgres" else request.getfixturevalue("redis").url if store == "redis" else None
+    agent = agents(**{"DRIVER": None, "STORE": url} if url else {}).start()
+    stop_a_group(agent)
+    table = ("KIND     GROUP    MEMBERS  SHARDS  VACANT\n"
+             "default  orders   1        1       0\n"
+             "default  stopped  0        4       4 (stopped)\n")
+    for destination in f"--host={agent.url}", *([f"--store={url}"] if url else []):
+        wait_for(lambda destination=destination: Electctl().run("elect", "shards", destination) == (YES, table, ""), "the stopped group")
+    assert Electctl(agent).json("elect", "shards")[1]["stopped"] == [{"kind": "default", "group": "stopped", "shards": 4}]
+    assert Electctl(agent).json("elect", "shards", "--kind", "other") == (YES, {"groups": []})
+
+
+@pytest.mark.thorough
+def test_the_status_page_shows_a_stopped_group_without_an_alarm(agent, chromium):  # noqa: F811
+    stop_a_group(agent)
+    page = Page(chromium, agent.url + "/")
+
+    def summaries():
+        return [summary.text for summary in page.all(".group summary")]
+
+    page.until(lambda: summaries() == ["1 shard, 1 member", "4 shards, stopped"], "the stopped group")
+    page.all(".group summary")[1].click()
+    page.until(lambda: page.all(".checkpoints")[1].text.endswith("Shard 3\n41"), "its checkpoints")
+    assert "Without leader\n0\nStopped groups\n1" in page.text("#figures") and red_texts(chromium) == []
+    settle([Member(agent, "ann", shards=4, group="stopped", term=10 * TERM_MS)])
+    page.until(lambda: summaries()[1] == "4 shards, 1 member" and "Stopped" not in page.text("#figures"), "the group's start")
 
 
 def test_electctl_lists_more_groups_than_the_rate_limit_allows_at_once(agents):

@@ -9,6 +9,9 @@
  */
 json_t *checkpoints_list(struct ctl_session *session, const char *kind, const char *name);
 
+/* Like checkpoints_list(), but the list can be out of date, has no options, and does not wait for a long scan. */
+json_t *checkpoints_list_quickly(struct ctl_session *session, const char *kind);
+
 /* Directly after a list, returns true if the caller's token does not cover all elections that it selects. */
 bool checkpoints_are_partial(const struct ctl_session *session);
 
