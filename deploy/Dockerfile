@@ -1,8 +1,8 @@
 # Build the images from a checkout:
 #
-#     docker build -f deploy/Dockerfile --target election-agent -t election-agent:1.2.0 .
-#     docker build -f deploy/Dockerfile --target elector -t elector:1.2.0 .
-#     docker build -f deploy/Dockerfile --target electctl -t electctl:1.2.0 .
+#     docker build -f deploy/Dockerfile --target election-agent -t election-agent:1.3.0 .
+#     docker build -f deploy/Dockerfile --target elector -t elector:1.3.0 .
+#     docker build -f deploy/Dockerfile --target electctl -t electctl:1.3.0 .
 FROM debian:12-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
 WORKDIR /src

@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>electionagent</groupId>
   <artifactId>election-agent-client</artifactId>
-  <version>1.2.0</version>
+  <version>1.3.0</version>
   <description>Run a function on one process at a time, with automatic failover</description>
   <licenses>
     <license>

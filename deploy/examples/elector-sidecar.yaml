@@ -54,7 +54,7 @@ spec:
       # older versions, move it to `containers`, remove restartPolicy, and set ELECTOR_STRATEGY to owner.
       initContainers:
         - name: elector
-          image: elector:1.2.0
+          image: elector:1.3.0
           restartPolicy: Always
           env:
             - name: ELECTOR_ELECTION

@@ -12,7 +12,7 @@ RUN pip install --no-cache-dir ./*.whl
 
 FROM app
 ARG TARGETARCH
-ADD election-agent-1.2.0-bundle-$TARGETARCH.tar.gz /
+ADD election-agent-1.3.0-bundle-$TARGETARCH.tar.gz /
 USER 65532:65532
 # The command replaces the entry point. It is PID 1, so it must handle SIGTERM.
 ENTRYPOINT ["election-agent", "exec", "--"]

@@ -3,7 +3,7 @@
 #     docker build -t worker examples/run
 #     docker run -e ELECTCTL_STORE=redis://redis-1,redis://redis-2,redis://redis-3 worker
 #     docker run -e ELECTCTL_STORE=postgres://app@db/app worker
-FROM electctl:1.2.0
+FROM electctl:1.3.0
 COPY worker.sh /usr/bin/worker
 ENTRYPOINT ["electctl", "run", "--verbose", "worker", "--"]
 CMD ["worker"]

@@ -10,4 +10,4 @@ resources:
   - networkpolicy.yaml
 images:
   - name: election-agent
-    newTag: 1.2.0
+    newTag: 1.3.0

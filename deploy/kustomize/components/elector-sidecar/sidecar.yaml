@@ -7,7 +7,7 @@ spec:
     spec:
       initContainers:
         - name: elector
-          image: elector:1.2.0
+          image: elector:1.3.0
           restartPolicy: Always
           # The second flag is empty, and so ignored, unless the pod has the annotation.
           # The flags are not in `args`, which an application's own patch would replace.
