@@ -131,7 +131,7 @@ export async function findCheckpointed(elections) {
   const before = elections.checkpointed;
   /** @type {Map<string, Checkpointed>} */
   const found = new Map();
-  for (const { kind, election, value } of await listAll('checkpoints')) {
+  for (const { kind, election } of await listAll('checkpoints')) {
     const { group: name, count } = parseName(election) ?? {};
     const key = groupKey(kind, name);
     if (count > (found.get(key)?.count ?? 0) && !elections.jobs.has(`${kind}/${election}`)) found.set(key, { kind, name, count });

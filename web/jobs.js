@@ -56,7 +56,7 @@ export class Jobs {
     by('jobs').hidden = !failure && !found.size;
     this.draw();
     this.changed();
-    this.listed();
+    this.listed(undefined);
   }
 
   drawAge() {

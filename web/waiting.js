@@ -6,7 +6,7 @@ const READ_MS = 1e3; // how often an open dialog reads its election
 const LIVE_MS = 25e3; // as in src/electctl/candidate_name.c
 
 /**
- * @typedef {{name: string, last_seen: string, leading: boolean}} Candidate
+ * @typedef {{name: string, last_seen: string, leading: boolean, priority: number}} Candidate
  * @typedef {{at: string, action: string, leader: string, previous: string}} Change
  */
 
