@@ -122,7 +122,7 @@ export class Actions {
     const live = this.info.candidates.filter((c) => c.leading || this.waiting.possible.includes(c.name)).sort((a, b) => a.priority - b.priority);
     const next = live.find(({ name }) => successors.includes(name));
     return next && live[0].priority < next.priority
-      ? [`"${live[0].name}" has a better priority than the next leader, and can preempt it. Stop that candidate, or set the option min_tenure.`] : [];
+      ? [`"${live[0].name}" has a better priority than the next leader, and can preempt it. Stop that candidate to prevent this.`] : [];
   }
 
   handOver() {

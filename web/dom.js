@@ -86,4 +86,7 @@ export function reignBar(reigns, from, to, changes) {
 // The host of the `electctl pause` that has this candidate name, or ''. See src/core/pause_name.h.
 export const pauseHost = (leader) => /^electctl\/(?:jobs\.)?pause@(.+)\.[0-9a-f]+$/.exec(leader)?.[1] ?? '';
 
+// The lease with which `electctl run` marks a finished command. It ends by expiring.
+export const isMarker = (leader) => leader.endsWith('/done');
+
 export const leaderLabel = (leader) => (pauseHost(leader) ? `Paused from ${pauseHost(leader)}` : leader || 'No leader');

@@ -1,5 +1,5 @@
 // What is known of all elections, from the stream of changes and from what was read of single ones. No page in here.
-import { clock, leaderLabel, pauseHost, seconds } from './dom.js';
+import { clock, isMarker, leaderLabel, pauseHost, seconds } from './dom.js';
 import { matcher } from './search.js';
 import { isHeldOff, parseName, regroup } from './groups.js';
 
@@ -213,7 +213,7 @@ export class Elections {
     if (this.isOverdue(election)) return true;
     const { leader, group, isInterrupted, waitingUntil, changes } = election;
     const last = changes.at(-1);
-    return !leader && ((!!group && !group.isStopped) || !!isInterrupted || waitingUntil > Date.now() || (last?.action === 'expired' && last.time > this.now() - HOUR));
+    return !leader && ((!!group && !group.isStopped) || !!isInterrupted || waitingUntil > Date.now() || (last?.action === 'expired' && last.time > this.now() - HOUR && !isMarker(last.leader)));
   }
 
   // A job has no leader between its runs, which is not a vacancy.
@@ -238,7 +238,8 @@ export class Elections {
   // A snapshot omits a lease that has ended. Only the history shows whether it expired, which lacksLeader() depends on.
   // No event reports that a leader has restored its lease in a hold-off.
   unconfirmed() {
-    return [...this.all.values()].filter((e) => !e.isDenied && (e.isDoubted || (!e.leader && (e.hasVanished || e.isInterrupted))))
+    const hasLeftHoldOff = (e) => e.blocked === 'hold_off' && e.blockedUntil && e.blockedUntil < this.now();
+    return [...this.all.values()].filter((e) => !e.isDenied && (e.isDoubted || (!e.leader && (e.hasVanished || e.isInterrupted || hasLeftHoldOff(e)))))
       .sort((a, b) => this.isUnknown(b) - this.isUnknown(a) || (a.asked || 0) - (b.asked || 0));
   }
 

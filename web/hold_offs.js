@@ -2,8 +2,10 @@
 import { json, listAll } from './api.js';
 import { isHeldOff } from './groups.js';
 
+const KINDS_PER_CHECK = 10; // Many kinds must not use up the caller's rate limit.
+
 /**
- * @typedef {import('./groups.js').Election & {blocked?: string, read?: boolean, isDoubted?: boolean}} Election
+ * @typedef {import('./groups.js').Election & {blocked?: string, blockedUntil?: number, isDoubted?: boolean}} Election
  * @typedef {{election: string, token: string, blocked?: string}} Leader
  */
 
@@ -21,24 +23,34 @@ export async function readGroupHoldOffs({ kind, name, shards }) {
 
 export class HoldOffs {
   isSuspected = false; // The store has been unavailable. The metrics, which report a hold-off, can be disabled.
+  isChecking = false;
   /** @type {Set<string>} */
   deniedKinds = new Set();
+  /** @type {string[]} */
+  pendingKinds = [];
 
-  /** @param {{all: Map<string, Election>, isHoldingOff: boolean}} elections */
+  /** @param {{all: Map<string, Election>, isHoldingOff: boolean, now: () => number}} elections */
   constructor(elections) {
     this.elections = elections;
   }
 
   /** Lists the leaders only if there is a sign of a hold-off, because they can be many. */
   async check() {
+    if (this.isChecking) return;
     const all = [...this.elections.all.values()];
-    if (!this.isSuspected && !this.elections.isHoldingOff && !all.some((e) => isHeldOff(e) || (!e.leader && e.blocked === 'hold_off'))) {
-      this.deniedKinds.clear();
-      return;
-    }
     const led = all.filter((e) => e.leader && !e.group);
-    for (const kind of new Set(led.map((e) => e.kind))) await this.checkKind(kind, led.filter((e) => e.kind === kind));
-    this.isSuspected = false;
+    const isBlocked = (/** @type {Election} */ e) => !e.leader && e.blocked === 'hold_off' && e.blockedUntil > this.elections.now();
+    if (!this.pendingKinds.length) {
+      if (this.isSuspected || this.elections.isHoldingOff || all.some((e) => isHeldOff(e) || isBlocked(e))) {
+        this.pendingKinds = [...new Set(led.map((e) => e.kind))];
+      } else {
+        this.deniedKinds.clear();
+      }
+      this.isSuspected = false;
+    }
+    this.isChecking = true;
+    for (const kind of this.pendingKinds.splice(0, KINDS_PER_CHECK)) await this.checkKind(kind, led.filter((e) => e.kind === kind));
+    this.isChecking = false;
   }
 
   /** @type {(kind: string, led: Election[]) => Promise<void>} */
@@ -46,8 +58,8 @@ export class HoldOffs {
     try {
       if (!this.deniedKinds.has(kind)) mark(led, await listAll(`elections/${encodeURIComponent(kind)}`, {}, 'leaders'));
     } catch (error) {
-      if (error.status !== 403) throw error;
-      this.deniedKinds.add(kind);
+      if (error.status === 403) this.deniedKinds.add(kind);
+      else this.isSuspected ||= error.code === 'UNAVAILABLE';
     }
     // A caller that may observe only some elections of the kind must read each of them.
     if (this.deniedKinds.has(kind)) led.forEach((election) => { election.isDoubted = true; });

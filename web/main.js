@@ -189,7 +189,6 @@ let isCheckingGroups = false;
 async function checkGroups() {
   if (isCheckingGroups) return;
   isCheckingGroups = true;
-  await holdOffs.check().then(draw, () => { /* retried with the next check */ });
   for (const group of [...elections.groups.values()]) {
     try {
       const mayBeHeldOff = group.hasVacancy || elections.isHoldingOff || list.visible.has(group) || group.shards.some(isHeldOff);
@@ -222,6 +221,7 @@ async function look() {
     checkStatus();
     jobs.refresh();
     jobs.draw();
+    holdOffs.check().then(draw);
     checkGroups();
     checkStoppedGroups();
   }

@@ -1,6 +1,6 @@
 // The requests that change a leader. They follow src/electctl/elect.c.
 import { election as readElection, electionPath, json, Refused } from './api.js';
-import { pauseHost } from './dom.js';
+import { isMarker, pauseHost } from './dom.js';
 
 const PLACEHOLDER = 'electctl/step-down';
 const PLACEHOLDER_TERM_MS = 10000;
@@ -55,7 +55,7 @@ async function drainWarning({ kind, name }, before, after) {
   try {
     const { events } = await readElection(kind, name);
     const expired = events.find((/** @type {Lease & {action: string}} */ { action, leader, token }) => action === 'expired'
-      && Number(token) >= Number(before.token) && Number(token) < Number(after.token) && !pauseHost(leader) && !leader.endsWith('/done'));
+      && Number(token) >= Number(before.token) && Number(token) < Number(after.token) && !pauseHost(leader) && !isMarker(leader));
     return expired ? `the lease of ${expired.leader} expired before it stopped, so its work may still be running.` : '';
   } catch {
     return `the history is unavailable, so the work of ${before.leader} may still be running.`;

@@ -5,9 +5,10 @@ import signal
 import pytest
 
 from harness.agent import wait_for
-from harness.browser import Page, chromium  # noqa: F401
+from harness.browser import Page, chromium, red_texts  # noqa: F401
 from harness.bulk import store_job
 from harness.callers import Callers
+from harness.electctl import Electctl
 from harness.page_site import TERM_MS, campaign, intercept, store  # noqa: F401
 from harness.pairs import postgres_for
 from harness.shards import Member
@@ -79,6 +80,24 @@ def test_a_leader_that_restores_its_lease_late_is_shown_again(agent, chromium): 
     counts(page, 1, 0)
 
 
+def test_the_leaders_are_listed_gradually_and_only_during_a_hold_off(agent, chromium):  # noqa: F811
+    for i in range(12):
+        campaign(agent, f"kind-{i}/job", "ann")
+    campaign(agent, "default/vacant", "ann", 1000)
+    page = Page(chromium, agent.url + "/?search=vacant")
+    page.shows(vacant="No leader")
+    intercept(page, """
+        if (url.pathname === '/status') (window.rounds ??= []).push(0);
+        if (/^.elections.kind-\\d+$/.test(url.pathname)) rounds[rounds.length - 1]++;
+        if (url.pathname === '/elections/default/vacant' && !window.wasBlocked) {
+            window.wasBlocked = true;
+            search.value = 'hidden';
+            search.dispatchEvent(new Event('input'));
+            return Response.json({ ...await (await real(url, options)).json(), blocked: 'hold_off', blocked_for: 8000 });
+        }""")
+    page.until(lambda: re.search(",10,2,0,0", chromium.execute_script("return `,${window.rounds}`")), "the listings to end")
+
+
 def test_the_jobs_are_listed_again_after_a_slow_listing(agent, chromium):  # noqa: F811
     store_job(agent, "backup", recovered())
     page = Page(chromium, agent.url + "/")
@@ -119,6 +138,14 @@ def test_a_crashed_election_is_shown_on_a_new_page(store, chromium):  # noqa: F8
     counts(page, 0, 1)
     page.until(lambda: re.search("No leader.*vacant for", row(page, "crashed"), re.S), "the vacancy")
     assert page.text("#try") == ""
+
+
+def test_a_finished_command_is_not_a_crash(agent, chromium):  # noqa: F811
+    assert Electctl(agent).run("run", "once", "--once", "--term", "1s", "--", "true")[0] == 0
+    wait_for(lambda: "expired" in str(agent.json("GET", "/elections/default/once")), "the expiry")
+    page = Page(chromium, agent.url + "/")
+    page.shows(once="No leader")
+    assert red_texts(chromium) == []
 
 
 def test_a_crashed_group_is_one_row_on_a_new_page(agents, chromium):  # noqa: F811

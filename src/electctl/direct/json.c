@@ -155,7 +155,8 @@ json_t *direct_json_result(const struct election_request *request, struct mono n
 {
     const struct election_lease *lease = &request->lease;
     if (request->op == OP_LIST_CHECKPOINTS) {
-        return request->is_complete ? new_checkpoints(request) : new_jobs(request, wall);
+        /* Only the list of jobs has a filter. */
+        return request->filter == NULL ? new_checkpoints(request) : new_jobs(request, wall);
     }
     if (request->op == OP_LIST_TOKENS) {
         return new_tokens(request);
