@@ -155,7 +155,6 @@ json_t *direct_json_result(const struct election_request *request, struct mono n
 {
     const struct election_lease *lease = &request->lease;
     if (request->op == OP_LIST_CHECKPOINTS) {
-        /* Only the list of jobs has a filter. */
         return request->filter == NULL ? new_checkpoints(request) : new_jobs(request, wall);
     }
     if (request->op == OP_LIST_TOKENS) {

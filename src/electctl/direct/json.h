@@ -7,7 +7,7 @@
 
 /*
  * OP_LIST and OP_KINDS give a page of ListLeaders, and OP_LIST_TOKENS one of ListFencingTokens. OP_LIST_CHECKPOINTS gives
- * a page of ListCheckpoints with `is_complete`, or else of ListJobs.
+ * a page of ListJobs if it has a filter, or else of ListCheckpoints.
  */
 json_t *direct_json_result(const struct election_request *request, struct mono now, struct wall wall);
 
