@@ -141,7 +141,7 @@ function figures(now) {
   const streams = now.found.get(`${of}streams`);
   if (now.found.size) isMonitor = sum(now.found.get(`${of}monitor`)) > 0;
   document.body.classList.toggle('monitor', isMonitor);
-  elections.isHoldingOff = sum(now.found.get(`${of}store_wait_seconds`)) > 0;
+  holdOffs.noteMetrics(now.found);
   const where = rates.hasSeveralAgents ? ' at one agent' : '';
   load = now.found.size && !isMonitor ? [
     figure(`Requests${where}`, requests === null ? '…' : `${short.format(requests)}/s`),

@@ -26,6 +26,12 @@
 /* The start of the names under which electctl holds leases of its own, as for a pause. They do no work. */
 #define NAME_ELECTCTL_PREFIX "electctl/"
 
+/*
+ * With `electctl run --once`, a leader whose command has succeeded hands the lease over to the marker
+ * "CANDIDATE/done". No process runs under that name. Other invocations skip the command until that lease expires.
+ */
+#define RUN_DONE "/done"
+
 /* The start of the name under which an agent holds a lease while it deletes a checkpoint. */
 #define NAME_DELETING_PREFIX "election-agent/deleting."
 

@@ -1,8 +1,8 @@
 #include "electctl/drain_result.h"
 
+#include "core/names.h"
 #include "core/pause_name.h"
 #include "electctl/request.h"
-#include "electctl/run/run.h"
 
 bool drain_is_marker(const char *leader)
 {

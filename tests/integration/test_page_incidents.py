@@ -64,6 +64,22 @@ def test_a_dead_leader_is_not_shown_in_a_hold_off(request, clock, agents, chromi
     assert "vacant for" not in row(page, "e00")
 
 
+@pytest.mark.parametrize("is_open", [True, False], ids=["open", "loaded-later"])
+def test_a_monitor_finds_a_dead_leader_out_of_sight_after_a_short_outage(request, clock, agents, chromium, is_open):  # noqa: F811
+    postgres = postgres_for(request)
+    settings = {"STORE": postgres.url(), "STORE_HOLDOFF": "20m"}
+    campaign(agents(DRIVER=None, **settings).start(), "job", "ann", 120000)
+    monitor = agents("monitor", **settings).as_monitor().start()
+    url = monitor.url + "/?search=other"
+    page = Page(chromium, url) if is_open else None
+    postgres.crash()
+    clock.wait_for(lambda: monitor.metric("election_agent_store_epoch_changes_total"), "the monitor to detect the crash")
+    page = page or Page(chromium, url)
+    page.wait_for_requests("/elections/default?", 1)
+    clock.advance(130)
+    counts(page, 0, 1)
+
+
 def test_a_leader_that_restores_its_lease_late_is_shown_again(agent, chromium):  # noqa: F811
     campaign(agent, "job", "ann")
     page = Page(chromium, agent.url + "/")
@@ -95,7 +111,7 @@ def test_the_leaders_are_listed_gradually_and_only_during_a_hold_off(agent, chro
             search.dispatchEvent(new Event('input'));
             return Response.json({ ...await (await real(url, options)).json(), blocked: 'hold_off', blocked_for: 8000 });
         }""")
-    page.until(lambda: re.search(",10,2,0,0", chromium.execute_script("return `,${window.rounds}`")), "the listings to end")
+    page.until(lambda: re.search(",10,(10,)*0,0", chromium.execute_script("return `,${window.rounds}`")), "the listings to end")
 
 
 def test_the_jobs_are_listed_again_after_a_slow_listing(agent, chromium):  # noqa: F811
@@ -141,11 +157,13 @@ def test_a_crashed_election_is_shown_on_a_new_page(store, chromium):  # noqa: F8
 
 
 def test_a_finished_command_is_not_a_crash(agent, chromium):  # noqa: F811
+    page = Page(chromium, agent.url + "/")
     assert Electctl(agent).run("run", "once", "--once", "--term", "1s", "--", "true")[0] == 0
     wait_for(lambda: "expired" in str(agent.json("GET", "/elections/default/once")), "the expiry")
-    page = Page(chromium, agent.url + "/")
-    page.shows(once="No leader")
+    campaign(agent, "later", "ann")
+    page.shows(once="No leader", later="ann")
     assert red_texts(chromium) == []
+    Page(chromium, agent.url + "/").shows(later="ann")
 
 
 def test_a_crashed_group_is_one_row_on_a_new_page(agents, chromium):  # noqa: F811

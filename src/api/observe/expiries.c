@@ -2,6 +2,7 @@
 
 #include "api/observe/change.h"
 #include "base/mem.h"
+#include "core/names.h"
 
 struct expiry {
     struct election_key key;
@@ -65,7 +66,7 @@ void expiries_apply(struct expiries *expiries, const struct election_event *even
     if (known != NULL) {
         forget(expiries, known);
     }
-    if (event->action == ACTION_EXPIRED) {
+    if (event->action == ACTION_EXPIRED && !str_ends(event->leader, STR(RUN_DONE))) {
         add(expiries, event);
     }
     for (struct expiry *entry; (entry = oldest(expiries)) != NULL; forget(expiries, entry)) {

@@ -20,7 +20,7 @@ struct expiries {
 void expiries_init(struct expiries *expiries, uint64_t seed);
 void expiries_fini(struct expiries *expiries);
 
-/* Records an expiry, or forgets it after a later change of its election. */
+/* Records an expiry, or forgets it after a later change of its election. Markers are meant to expire, and are omitted. */
 void expiries_apply(struct expiries *expiries, const struct election_event *event);
 
 /* Calls `visit` with each `expired` event that is recent at `now`, oldest first. */

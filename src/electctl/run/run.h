@@ -21,18 +21,13 @@
 #include <sys/types.h>
 
 #include "base/clock.h"
+#include "core/names.h"
 #include "electctl/run/deadlines.h"
 #include "electctl/run/input.h"
 #include "electctl/run/plan.h"
 #include "election.h"
 
 #define RUN_CANDIDATE_BYTES 240 /* maximum length of --candidate; leaves space for the RUN_DONE suffix */
-
-/*
- * With --once, a leader whose command has succeeded hands the lease over to the name "CANDIDATE/done". No
- * process runs under that name. Other invocations skip the command until that lease expires.
- */
-#define RUN_DONE "/done"
 
 /* Exit statuses of `run` itself, from sysexits.h and timeout(1). */
 enum run_exit {
