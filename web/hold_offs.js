@@ -4,10 +4,10 @@ import { isHeldOff } from './groups.js';
 import { sum } from './rates.js';
 
 const KINDS_PER_CHECK = 10; // Many kinds must not use up the caller's rate limit.
-const SUSPECTED_MS = 120e3;
+const SUSPECTED_MS = 3600e3; // the default lease.max_term
 
 /**
- * @typedef {import('./groups.js').Election & {blocked?: string, blockedUntil?: number, term?: number, isDoubted?: boolean}} Election
+ * @typedef {import('./groups.js').Election & {blocked?: string, blockedUntil?: number, isDoubted?: boolean}} Election
  * @typedef {{election: string, token: string, blocked?: string}} Leader
  */
 
@@ -25,9 +25,11 @@ export async function readGroupHoldOffs({ kind, name, shards }) {
 
 export class HoldOffs {
   isSuspected = false; // The store may have lost leases. An agent's metrics report that only after it has blocked a request.
-  suspectedUntil = 0;
+  suspectedAt = 0;
+  dueAt = 0;
   isListed = true; // False on a store whose leases expire as usual in a hold-off.
-  epoch = '';
+  /** @type {Map<number, number>} */
+  losses = new Map(); // How many losses each monitor has detected, by its start time.
   isChecking = false;
   /** @type {Set<string>} */
   deniedKinds = new Set();
@@ -45,34 +47,41 @@ export class HoldOffs {
     this.elections.isHoldingOff = value('election_agent_store_wait_seconds') > 0;
     if (!metrics.size) return;
     this.isListed = !sum(metrics.get('election_agent_store_info'), { store: 'redis' });
+    if (!value('election_agent_monitor')) return;
     // A monitor serves no candidates, so it may never block a request.
-    const epoch = `${value('process_start_time_seconds')} ${value('election_agent_store_epoch_changes_total')}`;
-    this.isSuspected ||= value('election_agent_monitor') > 0 && epoch !== this.epoch;
-    this.epoch = epoch;
+    const [monitor, losses] = [value('process_start_time_seconds'), value('election_agent_store_epoch_changes_total')];
+    this.isSuspected ||= losses > (this.losses.get(monitor) ?? 0);
+    this.losses.set(monitor, losses);
+  }
+
+  /** A dead leader's lease is listed as blocked only after its term, so the listing is repeated at growing intervals. */
+  isSuspicionDue() {
+    const now = Date.now();
+    if (this.isSuspected) {
+      Object.assign(this, { isSuspected: false, suspectedAt: now, dueAt: now });
+      this.deniedKinds.clear();
+    }
+    if (now < this.dueAt || now - this.suspectedAt > SUSPECTED_MS) return false;
+    this.dueAt = now + (now - this.suspectedAt) / 4;
+    return true;
   }
 
   /** Lists the leaders only if there is a sign of a hold-off, because they can be many. */
   async check() {
     if (this.isChecking || !this.isListed) return;
     const all = [...this.elections.all.values()];
-    const led = all.filter((e) => e.leader && !e.group);
+    const led = all.filter((e) => e.leader);
     const isBlocked = (/** @type {Election} */ e) => !e.leader && e.blocked === 'hold_off' && e.blockedUntil > this.elections.now();
-    // A dead leader's lease is listed as blocked only after its term has passed.
-    if (this.isSuspected) this.suspectedUntil = Date.now() + led.reduce((longest, { term = 0 }) => Math.max(longest, term), SUSPECTED_MS);
-    this.isSuspected = false;
-    if (this.suspectedUntil > Date.now() || this.elections.isHoldingOff || all.some((e) => isHeldOff(e) || isBlocked(e))) {
-      this.kinds = new Set([...this.kinds, ...led.map((e) => e.kind)]);
-    } else {
-      this.kinds.clear();
-      this.deniedKinds.clear();
-    }
+    const hasSign = this.elections.isHoldingOff || all.some((e) => isHeldOff(e) || isBlocked(e));
+    if (this.isSuspicionDue() || hasSign) this.kinds = new Set([...this.kinds, ...led.map((e) => e.kind)]);
     this.isChecking = true;
     for (const kind of [...this.kinds].slice(0, KINDS_PER_CHECK)) {
       this.kinds.delete(kind);
       try {
         await this.checkKind(kind, led.filter((e) => e.kind === kind));
       } catch {
-        break; // The next check continues with the other kinds.
+        this.kinds.add(kind); // The next check begins with the other kinds.
+        break;
       }
     }
     this.isChecking = false;
@@ -86,7 +95,7 @@ export class HoldOffs {
       if (error.status !== 403) throw error;
       this.deniedKinds.add(kind);
     }
-    // A caller that may observe only some elections of the kind must read each of them.
-    if (this.deniedKinds.has(kind)) led.forEach((election) => { election.isDoubted = true; });
+    // A caller that may observe only some elections of the kind must read each of them. A group has its own listing.
+    if (this.deniedKinds.has(kind)) led.forEach((election) => { election.isDoubted ||= !election.group; });
   }
 }

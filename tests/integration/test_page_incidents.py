@@ -80,6 +80,15 @@ def test_a_monitor_finds_a_dead_leader_out_of_sight_after_a_short_outage(request
     counts(page, 0, 1)
 
 
+def test_a_healthy_monitor_lists_no_leaders(request, agents, chromium):  # noqa: F811
+    url = postgres_for(request).url()
+    campaign(agents(DRIVER=None, STORE=url).start(), "job", "ann")
+    monitor = agents("monitor", STORE=url).as_monitor().start()
+    page = Page(chromium, monitor.url + "/")
+    page.wait_for_requests("/metrics", 2)
+    assert not chromium.execute_script("return performance.getEntriesByType('resource').filter(({ name }) => name.includes('/elections/default?')).length")
+
+
 def test_a_leader_that_restores_its_lease_late_is_shown_again(agent, chromium):  # noqa: F811
     campaign(agent, "job", "ann")
     page = Page(chromium, agent.url + "/")
@@ -111,7 +120,7 @@ def test_the_leaders_are_listed_gradually_and_only_during_a_hold_off(agent, chro
             search.dispatchEvent(new Event('input'));
             return Response.json({ ...await (await real(url, options)).json(), blocked: 'hold_off', blocked_for: 8000 });
         }""")
-    page.until(lambda: re.search(",10,(10,)*0,0", chromium.execute_script("return `,${window.rounds}`")), "the listings to end")
+    page.until(lambda: re.search(r",10,(10,)*\d,(0,)*0,0$", chromium.execute_script("return `,${window.rounds}`")), "the listings to end")
 
 
 def test_the_jobs_are_listed_again_after_a_slow_listing(agent, chromium):  # noqa: F811
