@@ -5,6 +5,8 @@
 #define INFO  "GET /elections/default/e -> "
 #define GET   "GET /election/default/e -> "
 #define PROBE "DELETE *'token':'1' -> "
+/* The requests of a step-down before its handover. */
+#define PREPARED(info) GET LEASE, PROBE NOT_FOUND, INFO info
 
 static void an_invalid_argument_sends_no_request(void **state)
 {
@@ -115,7 +117,7 @@ static void a_handover_warns_if_it_did_not_have_the_requested_effect(void **stat
         {"elect handover e c 1s --drain 0", {B_LEADS(61000), GRANTED}, 0, "c leads now, token 9\n"},
         {"elect handover e c 1s --drain 0", {B_LEADS(61001), GRANTED}, 0, "c leads*warning: *elect resign*"},
         {"elect step-down e -o json",
-         {GET LEASE, PROBE NOT_FOUND, GRANTED, EVENT("expired", 7), "DELETE -> 200 {}"},
+         {PREPARED(LEASE), GRANTED, EVENT("expired", 7), "DELETE -> 200 {}"},
          75,
          "{'previous':*'warning':'*expired*waiting for 'a.*",
          true},
@@ -230,52 +232,51 @@ static void a_step_down_stops_at_the_first_failure(void **state)
          2,
          "*use the admin role\n"},
         {"elect step-down e --from c",
-         {GET LEASE, PROBE NOT_FOUND, "PUT *'from':'c' -> 409 {'code':'HELD','message':'held'}"},
+         {PREPARED(LEASE), "PUT *'from':'c' -> 409 {'code':'HELD','message':'held'}"},
          1,
          "electctl: held\n"},
         {"elect step-down e",
-         {GET LEASE, PROBE NOT_FOUND, "PUT -> 200 {}", STOPPED, "DELETE -> " UNAVAILABLE},
+         {PREPARED(LEASE), "PUT -> 200 {}", STOPPED, "DELETE -> " UNAVAILABLE},
          3,
          "electctl: no quorum\n"},
         {"elect step-down e",
-         {GET LEASE, PROBE NOT_FOUND, "PUT -> 200 {}", STOPPED, "DELETE -> " NOT_FOUND},
+         {PREPARED(LEASE), "PUT -> 200 {}", STOPPED, "DELETE -> " NOT_FOUND},
          0,
          "a.0123456789abcdef has stepped down\n"},
         {"elect step-down e --drain 2s",
-         {GET LEASE, PROBE NOT_FOUND, "PUT *:2000 -> 200 {}", STOPPED, "DELETE -> 200 {}"},
+         {PREPARED(LEASE), "PUT *:2000 -> 200 {}", STOPPED, "DELETE -> 200 {}"},
          0,
          "a.0123456789abcdef has stepped down\n"},
         {"elect step-down e --from a -o json",
-         {GET LEASE, PROBE NOT_FOUND, "PUT *'from':'a.0123456789abcdef' -> 200 {}", STOPPED,
-          "DELETE -> 200 {}"},
+         {PREPARED(LEASE), "PUT *'from':'a.0123456789abcdef' -> 200 {}", STOPPED, "DELETE -> 200 {}"},
          0,
          "{'previous':'a.0123456789abcdef'}\n"},
     };
     script_check(rows, ARRAY_LENGTH(rows));
 }
 
-#define BAD_TERM GET LEASE, PROBE NOT_FOUND, "PUT *'term':10000 -> 400 {'message':'term: out of range'}"
+#define BAD_TERM(info) PREPARED(info), "PUT *'term':10000 -> 400 {'message':'term: out of range'}"
 
 static void a_step_down_retries_a_rejected_term_with_that_of_the_leader(void **state)
 {
     static const struct script_row rows[] = {
         {"elect step-down e",
-         {BAD_TERM, INFO "200 {'term':15000}", "PUT *'term':15000*'drain':10000} -> 200 {}", STOPPED,
+         {BAD_TERM("200 {'term':15000}"), "PUT *'term':15000*'drain':10000} -> 200 {}", STOPPED,
           "DELETE -> 200 {}"},
          0,
          "* has stepped down\n"},
         {"elect step-down e",
-         {BAD_TERM, INFO "200 {'term':5000}", TOO_LONG(10000), "PUT *'term':5000*'drain':8500} -> 200 {}",
-          STOPPED, "DELETE -> 200 {}"},
+         {BAD_TERM("200 {'term':5000}"), TOO_LONG(10000), "PUT *'term':5000*'drain':8500} -> 200 {}", STOPPED,
+          "DELETE -> 200 {}"},
          0,
          "* has stepped down\n"},
         {"elect step-down e --drain 7s",
-         {BAD_TERM, INFO "200 {'term':5000}", "PUT *'drain':7000} -> " UNAVAILABLE},
+         {BAD_TERM("200 {'term':5000}"), "PUT *'drain':7000} -> " UNAVAILABLE},
          3,
          "electctl: no quorum\n"},
-        {"elect step-down e", {BAD_TERM, INFO UNAVAILABLE}, 2, "electctl: term: out of range\n"},
+        {"elect step-down e", {BAD_TERM(UNAVAILABLE)}, 2, "electctl: term: out of range\n"},
         {"elect step-down e",
-         {GET LEASE, PROBE NOT_FOUND, "PUT -> 400 {'message':'drain: out of range'}"},
+         {PREPARED(LEASE), "PUT -> 400 {'message':'drain: out of range'}"},
          2,
          "electctl: drain: out of range\n"},
     };

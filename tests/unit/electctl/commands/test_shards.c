@@ -13,7 +13,9 @@
 #define LISTED(kind, group, blocked)                                                    \
     "GET /elections/" kind "?*prefix=" group ". -> 200 {'leaders':[{'election':'" group \
     ".0-of-1','name':'a'" blocked "}]}"
-#define HOLD_OFF ",'blocked':'hold_off'"
+#define CHECKPOINTS(rows)        "GET /checkpoints -> 200 {'checkpoints':[" rows "],'next_page_token':''}"
+#define STORED(election, leader) "{'kind':'k','election':'" election "','leader':'" leader "','value':'41'}"
+#define HOLD_OFF                 ",'blocked':'hold_off'"
 /* Fencing tokens that are times. */
 #define PAST   "1600000000000000"
 #define FUTURE "4000000000000000"
@@ -21,25 +23,34 @@
 static void the_list_of_groups_fails_if_a_shard_is_vacant(void **state)
 {
     static const struct script_row rows[] = {
-        {"elect shards", {SNAPSHOT("")}, 0, GROUPS},
-        {"elect shards", {SNAPSHOT(LEADS("k", "plain") LEADS("k", "memberless.0-of-2"))}, 0, GROUPS},
-        {"elect shards", {SNAPSHOT(HEALTHY("k", "g")), LISTED("k", "g", "")}, 0, GROUPS "k g 1 1 0\n"},
-        {"elect shards", {SNAPSHOT(HEALTHY("k", "g")), LISTED("k", "g", HOLD_OFF)}, 1, GROUPS "k g 1 1 1\n"},
+        {"elect shards", {SNAPSHOT(""), CHECKPOINTS("")}, 0, GROUPS},
+        {"elect shards",
+         {SNAPSHOT(LEADS("k", "plain") LEADS("k", "memberless.0-of-2")), CHECKPOINTS("")},
+         0,
+         GROUPS},
+        {"elect shards",
+         {SNAPSHOT(HEALTHY("k", "g")), LISTED("k", "g", ""), CHECKPOINTS("")},
+         0,
+         GROUPS "k g 1 1 0\n"},
+        {"elect shards",
+         {SNAPSHOT(HEALTHY("k", "g")), LISTED("k", "g", HOLD_OFF), CHECKPOINTS("")},
+         1,
+         GROUPS "k g 1 1 1\n"},
         {"elect shards", {SNAPSHOT(HEALTHY("k", "g")), "GET -> " UNAVAILABLE}, 3, "electctl: no quorum\n"},
         {"elect shards",
-         {SNAPSHOT(HEALTHY("k", "h") VACANT("k", "g")), LISTED("k", "h", "")},
+         {SNAPSHOT(HEALTHY("k", "h") VACANT("k", "g")), LISTED("k", "h", ""), CHECKPOINTS("")},
          1,
          GROUPS "k g 1 1 1\nk h 1 1 0\n"},
         {"elect shards",
-         {SNAPSHOT(VACANT("l", "g") HEALTHY("k", "g")), LISTED("k", "g", "")},
+         {SNAPSHOT(VACANT("l", "g") HEALTHY("k", "g")), LISTED("k", "g", ""), CHECKPOINTS("")},
          1,
          GROUPS "k g 1 1 0\nl g 1 1 1\n"},
         {"elect shards --kind k",
-         {SNAPSHOT(VACANT("l", "g") HEALTHY("k", "g")), LISTED("k", "g", "")},
+         {SNAPSHOT(VACANT("l", "g") HEALTHY("k", "g")), LISTED("k", "g", ""), CHECKPOINTS("")},
          0,
          GROUPS "k g 1 1 0\n"},
         {"elect shards --kind * -o json",
-         {SNAPSHOT(VACANT("k", "g"))},
+         {SNAPSHOT(VACANT("k", "g")), CHECKPOINTS("")},
          1,
          "{'groups':[{'kind':'k','group':'g','shards':1,'member_count':1,'vacant_count':1}]}\n"},
     };
@@ -50,11 +61,14 @@ static void only_one_complete_snapshot_is_used(void **state)
 {
     static const struct script_row rows[] = {
         {"elect shards",
-         {SNAPSHOT(HEALTHY("k", "g") "{'action':'lagged'}\n" VACANT("k", "g"))},
+         {SNAPSHOT(HEALTHY("k", "g") "{'action':'lagged'}\n" VACANT("k", "g")), CHECKPOINTS("")},
          1,
          GROUPS "k g 1 1 1\n"},
-        {"elect shards", {SNAPSHOT("{'action':'unknown'}\n") "\n" VACANT("k", "g")}, 0, GROUPS},
-        {"elect shards", {"GET -> events {'action':'complete'}"}, 0, GROUPS},
+        {"elect shards",
+         {SNAPSHOT("{'action':'unknown'}\n") "\n" VACANT("k", "g"), CHECKPOINTS("")},
+         0,
+         GROUPS},
+        {"elect shards", {"GET -> events {'action':'complete'}", CHECKPOINTS("")}, 0, GROUPS},
         {"elect shards",
          {SNAPSHOT("{'action':'error','message':'no quorum'}\n")},
          3,
@@ -63,6 +77,37 @@ static void only_one_complete_snapshot_is_used(void **state)
         {"elect shards", {"GET -> 200 {}"}, 3, "electctl: *"},
         {"elect shards", {"GET -> " DENIED}, 2, "electctl: denied\n"},
         {"elect shards --host ftp://@", {0}, 2, "electctl: *"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void groups_with_only_checkpoints_are_listed_as_stopped(void **state)
+{
+    static const struct script_row rows[] = {
+        {"elect shards",
+         {SNAPSHOT(""), CHECKPOINTS(STORED("g.0-of-2", ""))},
+         0,
+         GROUPS "k g 0 2 2 (stopped)\n"},
+        {"elect shards -o json",
+         {SNAPSHOT(""), CHECKPOINTS(STORED("g.0-of-4", "") "," STORED("g.1-of-2", ""))},
+         0,
+         "{'groups':[],'stopped':[{'kind':'k','group':'g','shards':4}]}\n"},
+        {"elect shards",
+         {SNAPSHOT(""), CHECKPOINTS(STORED("g.0-of-2", "a") "," STORED("g.1-of-2", ""))},
+         0,
+         GROUPS},
+        {"elect shards",
+         {SNAPSHOT(""), CHECKPOINTS(STORED("g", "") "," STORED("g.member-0", ""))},
+         0,
+         GROUPS},
+        {"elect shards",
+         {SNAPSHOT(VACANT("k", "g")), CHECKPOINTS(STORED("g.0-of-2", ""))},
+         1,
+         GROUPS "k g 1 1 1\n"},
+        {"elect shards --kind k",
+         {SNAPSHOT(""), "GET /checkpoints?*kind=k -> " UNAVAILABLE},
+         0,
+         GROUPS "electctl: warning: stopped groups are omitted*: no quorum\n"},
     };
     script_check(rows, ARRAY_LENGTH(rows));
 }
@@ -138,6 +183,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_list_of_groups_fails_if_a_shard_is_vacant),
         cmocka_unit_test(only_one_complete_snapshot_is_used),
+        cmocka_unit_test(groups_with_only_checkpoints_are_listed_as_stopped),
         cmocka_unit_test(a_group_is_read_from_all_pages),
         cmocka_unit_test(the_age_of_a_lease_comes_from_its_token_or_a_request),
     };
