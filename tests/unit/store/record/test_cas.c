@@ -88,6 +88,7 @@ static void open_store(void)
     static const struct store_ops ops = {.name = "test", .status = cas_status};
     static const struct cas_backend backend = {.format = &pg_format,
                                                .reads_are_durable = true,
+                                               .contention_text = "contended",
                                                .key = pg_key_write,
                                                .read = on_read,
                                                .write = on_write,
@@ -230,6 +231,28 @@ static void a_conflict_that_returns_the_record_needs_no_read(void **state)
         cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_CONFLICT,
                                                     .record = rows[i].has_record ? &current : NULL});
         assert_string_equal(fx.history, rows[i].history);
+        close_store();
+    }
+}
+
+static void a_read_that_ends_at_the_deadline_does_not_hide_contention(void **state)
+{
+    static const struct {
+        int conflicts;
+        const char *reason;
+    } rows[] = {{1, "timed out before it was sent"}, {4, "contended"}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        open_store();
+        fx.timeout_ms = 1000;
+        const struct election_request *request = submit(OP_RENEW, "leader");
+        for (int left = rows[i].conflicts - 1; left >= 0; left--) {
+            cas_call_done(fx.call,
+                          &(struct cas_result){.outcome = CAS_CONFLICT, .record = left > 0 ? &lease : NULL});
+        }
+        advance_ms(100);
+        clock_fake_advance_us(&fx.clock, fx.timeout_ms * 1000);
+        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_DONE, .record = &lease});
+        assert_non_null(memmem(request->reason.p, request->reason.n, rows[i].reason, strlen(rows[i].reason)));
         close_store();
     }
 }
@@ -655,6 +678,7 @@ int main(void)
         cmocka_unit_test(a_call_that_starts_ahead_of_a_queued_renewal_is_marked),
         cmocka_unit_test(a_renewal_goes_ahead_of_reads_and_its_copies_share_a_write),
         cmocka_unit_test(a_conflict_that_returns_the_record_needs_no_read),
+        cmocka_unit_test(a_read_that_ends_at_the_deadline_does_not_hide_contention),
         cmocka_unit_test(a_call_to_a_slow_back_end_can_outlast_its_request),
         cmocka_unit_test(a_short_renewal_needs_the_record_that_it_renews),
         cmocka_unit_test(only_the_active_lease_of_another_candidate_is_returned_from_the_cache),
