@@ -1,5 +1,5 @@
 // Finds the leases that only a hold-off keeps. No event reports them, and a snapshot lists their holders as leaders.
-import { json, listAll } from './api.js';
+import { json, listAll, signedIn } from './api.js';
 import { isHeldOff } from './groups.js';
 import { sum } from './rates.js';
 
@@ -51,6 +51,10 @@ export class HoldOffs {
     // A monitor serves no candidates, so it may never block a request.
     const [monitor, losses] = [value('process_start_time_seconds'), value('election_agent_store_epoch_changes_total')];
     this.isSuspected ||= losses > (this.losses.get(monitor) ?? 0);
+    // It does not count a loss from before its start. That is rare, so it does not justify a request that a token may not permit.
+    if (!this.losses.has(monitor) && !signedIn()) {
+      this.suspectedAt = Math.max(this.suspectedAt, Date.now() - Math.max(0, this.elections.now() - monitor * 1e3));
+    }
     this.losses.set(monitor, losses);
   }
 
@@ -80,7 +84,8 @@ export class HoldOffs {
       try {
         await this.checkKind(kind, led.filter((e) => e.kind === kind));
       } catch {
-        this.kinds.add(kind); // The next check begins with the other kinds.
+        // The next check begins with the other kinds. With a sign, it adds this one itself.
+        if (Date.now() - this.suspectedAt < SUSPECTED_MS) this.kinds.add(kind);
         break;
       }
     }

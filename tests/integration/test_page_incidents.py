@@ -64,27 +64,32 @@ def test_a_dead_leader_is_not_shown_in_a_hold_off(request, clock, agents, chromi
     assert "vacant for" not in row(page, "e00")
 
 
-@pytest.mark.parametrize("is_open", [True, False], ids=["open", "loaded-later"])
-def test_a_monitor_finds_a_dead_leader_out_of_sight_after_a_short_outage(request, clock, agents, chromium, is_open):  # noqa: F811
+@pytest.mark.parametrize("later", [None, "page", "monitor"])
+def test_a_monitor_finds_a_dead_leader_out_of_sight_after_a_short_outage(request, clock, agents, chromium, later):  # noqa: F811
     postgres = postgres_for(request)
     settings = {"STORE": postgres.url(), "STORE_HOLDOFF": "20m"}
     campaign(agents(DRIVER=None, **settings).start(), "job", "ann", 120000)
     monitor = agents("monitor", **settings).as_monitor().start()
-    url = monitor.url + "/?search=other"
-    page = Page(chromium, url) if is_open else None
+    page = None if later else Page(chromium, monitor.url + "/?search=other")
     postgres.crash()
     clock.wait_for(lambda: monitor.metric("election_agent_store_epoch_changes_total"), "the monitor to detect the crash")
-    page = page or Page(chromium, url)
+    if later == "monitor":
+        monitor = agents("second", **settings).as_monitor().start()
+    page = page or Page(chromium, monitor.url + "/?search=other")
     page.wait_for_requests("/elections/default?", 1)
     clock.advance(130)
     counts(page, 0, 1)
 
 
-def test_a_healthy_monitor_lists_no_leaders(request, agents, chromium):  # noqa: F811
+@pytest.mark.parametrize("age_s, scope", [(4000, None), (0, "default j*")], ids=["old", "limited-token"])
+def test_a_healthy_monitor_lists_no_leaders(request, clock, agents, chromium, tmp_path, age_s, scope):  # noqa: F811
     url = postgres_for(request).url()
+    callers = Callers(tmp_path / "tokens", viewer=f"observer {scope or '*'}")
+    monitor = agents("monitor", STORE=url, AUTH_TOKENS_FILE=callers.path if scope else None).as_monitor().start()
+    clock.step_wall(age_s)
     campaign(agents(DRIVER=None, STORE=url).start(), "job", "ann")
-    monitor = agents("monitor", STORE=url).as_monitor().start()
-    page = Page(chromium, monitor.url + "/")
+    page = Page(chromium, monitor.url + "/", callers.tokens["viewer"] if scope else None)
+    page.shows(job="ann")
     page.wait_for_requests("/metrics", 2)
     assert not chromium.execute_script("return performance.getEntriesByType('resource').filter(({ name }) => name.includes('/elections/default?')).length")
 
