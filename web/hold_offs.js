@@ -51,9 +51,10 @@ export class HoldOffs {
     // A monitor serves no candidates, so it may never block a request.
     const [monitor, losses] = [value('process_start_time_seconds'), value('election_agent_store_epoch_changes_total')];
     this.isSuspected ||= losses > (this.losses.get(monitor) ?? 0);
-    // It does not count a loss from before its start. That is rare, so it does not justify a request that a token may not permit.
+    // It does not count a loss from before its start, so its start is a possible loss. A bearer token may not permit the listing.
     if (!this.losses.has(monitor) && !signedIn()) {
       this.suspectedAt = Math.max(this.suspectedAt, Date.now() - Math.max(0, this.elections.now() - monitor * 1e3));
+      this.dueAt = 0;
     }
     this.losses.set(monitor, losses);
   }
@@ -84,7 +85,7 @@ export class HoldOffs {
       try {
         await this.checkKind(kind, led.filter((e) => e.kind === kind));
       } catch {
-        // The next check begins with the other kinds. With a sign, it adds this one itself.
+        // Retry after the other kinds. While there is a sign of a hold-off, every check adds all kinds anyway.
         if (Date.now() - this.suspectedAt < SUSPECTED_MS) this.kinds.add(kind);
         break;
       }
