@@ -88,7 +88,7 @@ const char *candidate_name_preferred(const json_t *info, const char *successor, 
     {
         const char *name = object_text(candidate, "name");
         if (!is_live(candidate, now) || is_former_leader(info, candidate) ||
-            str_starts(str_of(name), STR("electctl/"))) {
+            str_starts(str_of(name), STR(NAME_ELECTCTL_PREFIX))) {
             continue;
         }
         if (best == NULL || priority_of(candidate) < priority_of(best)) {
