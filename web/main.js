@@ -109,6 +109,7 @@ function figure(name, value, title = '', isProblem = false) {
 }
 
 let load = []; // figures from the metrics
+let stoppedGroupsFailure = '';
 
 function summary() {
   const active = elections.active();
@@ -129,7 +130,8 @@ function summary() {
       'Vacant shards and required elections, and elections with an expired lease or waiting candidates', live && vacant.length > 0),
     ...(live && vacant.length ? [figure('Time without leader', longest, 'The longest current vacancy', true)] : []),
     ...(live && failing.length ? [figure('Failing work', short.format(failing.length), failing.map((e) => e.key).join(', '), true)] : []),
-    ...(live && stopped.length ? [figure('Stopped groups', short.format(stopped.length), stopped.map(({ name }) => name).join(', '))] : []),
+    ...(live && stoppedGroupsFailure ? [figure('Stopped groups', 'Unknown', stoppedGroupsFailure)] : []),
+    ...(live && !stoppedGroupsFailure && stopped.length ? [figure('Stopped groups', short.format(stopped.length), stopped.map(({ name }) => name).join(', '))] : []),
     ...(elections.jobs.size ? [figure('Failed or overdue jobs', live ? short.format(troubled) + (jobsAge && ` (${jobsAge})`) : 'Unknown', '', live && troubled > 0)] : []),
     ...load);
 }
@@ -211,7 +213,8 @@ async function checkStoppedGroups() {
   stoppedGroupsDueAt = Infinity;
   await jobs.firstListing;
   const began = performance.now();
-  const pause = await findCheckpointed(elections).then(() => Math.max(60e3, 100 * (performance.now() - began)), () => 30e3);
+  stoppedGroupsFailure = await findCheckpointed(elections).then(() => '', (error) => `Cannot list the checkpoints: ${error.message}`);
+  const pause = stoppedGroupsFailure ? 30e3 : Math.max(60e3, 100 * (performance.now() - began));
   if (stoppedGroupsDueAt === Infinity) stoppedGroupsDueAt = performance.now() + pause;
   draw();
 }

@@ -142,6 +142,21 @@ def test_the_jobs_are_listed_again_after_a_slow_listing(agent, chromium):  # noq
     page.until(lambda: page.text("#job-rows .state") == "failed", "the failure")
 
 
+def test_stopped_groups_are_unknown_while_the_checkpoints_cannot_be_listed(agent, chromium):  # noqa: F811
+    page = Page(chromium, agent.url + "/")
+    page.wait_for_requests("/checkpoints?", 1)
+    intercept(page, "if (url.pathname === '/checkpoints' && !window.isRepaired) return Response.json({ message: 'no reply' }, { status: 503 });")
+
+    def after_a_pause(is_unknown):
+        skip_time(page, 60)
+        return ("Stopped groups\nUnknown" in page.text("#figures")) == is_unknown
+
+    page.until(lambda: after_a_pause(is_unknown=True), "the failure")
+    assert page.all("[data-key='Stopped groups']")[0].get_attribute("title") == "Cannot list the checkpoints: no reply"
+    chromium.execute_script("window.isRepaired = true")
+    page.until(lambda: after_a_pause(is_unknown=False), "the next listing")
+
+
 def test_old_jobs_show_their_age(agent, chromium):  # noqa: F811
     store_job(agent, "backup", recovered())
     page = Page(chromium, agent.url + "/#default/backup")
