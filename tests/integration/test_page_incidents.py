@@ -144,7 +144,8 @@ def test_the_jobs_are_listed_again_after_a_slow_listing(agent, chromium):  # noq
 
 def test_stopped_groups_are_unknown_while_the_checkpoints_cannot_be_listed(agent, chromium):  # noqa: F811
     page = Page(chromium, agent.url + "/")
-    page.wait_for_requests("/checkpoints?", 1)
+    was_listed = "return performance.getEntriesByType('resource').some(({ name }) => name.includes('/checkpoints?'))"
+    page.until(lambda: chromium.execute_script(was_listed), "the first listing")
     intercept(page, "if (url.pathname === '/checkpoints' && !window.isRepaired) return Response.json({ message: 'no reply' }, { status: 503 });")
 
     def after_a_pause(is_unknown):
