@@ -63,7 +63,8 @@ def test_an_error_and_a_rate_limited_warning_report_each_reply(agents, servers, 
     (lambda agent: agent.json("GET", "/election/job"), "has a lease"),
     (lambda agent: resign(agent, "job", "alice"), "released the lease"),
     (lambda agent: agent.json("PUT", "/election/job", {"leader": "bob", "from": "alice", "term": TERM}), "accepted"),
-    (lambda agent: agent.json("PUT", "/election/job", {"leader": "bob", "term": TERM}), "has a lease"),  # It reads the leader first.
+    # Without `from`, the agent reads the leader first, so that read times out.
+    (lambda agent: agent.json("PUT", "/election/job", {"leader": "bob", "term": TERM}), "has a lease"),
 ], ids=["campaign", "renewal", "read", "resignation", "handover", "handover-from-any"])
 @pytest.mark.repetition(quick="campaign")
 def test_a_timeout_reports_the_silent_servers(agents, servers, clock, request_, done):  # noqa: F811
